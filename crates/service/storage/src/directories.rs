@@ -1,4 +1,4 @@
-//! Durable creation of directories.
+//! Durable creation of directories, and removal of their entries.
 //!
 //! A directory is an entry in its parent. A power failure can lose that entry, and with it
 //! everything that was synced inside the directory. So the parent is synced before anything is
@@ -46,6 +46,20 @@ pub(crate) fn sync_name<D: Disk>(disk: &D, dir: &Path) -> Result<(), Error> {
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
         other => other.at(parent),
     }
+}
+
+/// Removes a file. It is not an error if the file is missing, for example after a purge.
+pub(crate) fn remove_if_present<D: Disk>(disk: &D, path: &Path) -> Result<(), Error> {
+    match disk.remove(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        other => other.at(path),
+    }
+}
+
+/// Removes a file of `dir`, and makes the removal durable.
+pub(crate) fn remove_durably<D: Disk>(disk: &D, dir: &Path, path: &Path) -> Result<(), Error> {
+    disk.remove(path).at(path)?;
+    disk.sync_dir(dir).at(dir)
 }
 
 #[cfg(test)]

@@ -152,3 +152,19 @@ pub trait DiskFile: Send {
         Ok(self.len()? == 0)
     }
 }
+
+/// Reads at `offset` until `buffer` is full or the file ends. Returns the number of bytes read.
+pub(crate) fn read_fully<F: DiskFile>(
+    file: &F,
+    offset: u64,
+    buffer: &mut [u8],
+) -> io::Result<usize> {
+    let mut have = 0;
+    while have < buffer.len() {
+        match file.read_at(offset + have as u64, &mut buffer[have..])? {
+            0 => break,
+            read => have += read,
+        }
+    }
+    Ok(have)
+}

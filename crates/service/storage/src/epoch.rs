@@ -1,5 +1,7 @@
 //! Epoch files and `myid`: files that hold one number and are replaced atomically.
 
+use crate::directories::remove_if_present;
+use crate::disk::read_fully;
 use crate::error::At;
 use crate::{Disk, DiskFile, Error};
 use base::Zxid;
@@ -128,10 +130,7 @@ pub fn write_text<D: Disk>(disk: &D, path: &Path, text: Option<&str>) -> Result<
 pub fn write_bytes<D: Disk>(disk: &D, path: &Path, bytes: Option<&[u8]>) -> Result<(), Error> {
     match bytes {
         Some(bytes) => replace(disk, path, bytes)?,
-        None => match disk.remove(path) {
-            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-            other => other.at(path)?,
-        },
+        None => remove_if_present(disk, path)?,
     }
     let dir = path.parent().unwrap_or(Path::new("/"));
     // A bare file name is relative to the working directory.
@@ -172,13 +171,7 @@ fn read_text<D: Disk>(disk: &D, path: &Path) -> Result<Option<String>, Error> {
         Err(error) => return Err(error).at(path),
     };
     let mut bytes = vec![0; TEXT_SIZE_MAX];
-    let mut have = 0;
-    while have < bytes.len() {
-        match file.read_at(have as u64, &mut bytes[have..]).at(path)? {
-            0 => break,
-            read => have += read,
-        }
-    }
+    let have = read_fully(&file, 0, &mut bytes).at(path)?;
     Ok(Some(String::from_utf8_lossy(&bytes[..have]).into_owned()))
 }
 

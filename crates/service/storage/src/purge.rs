@@ -45,9 +45,8 @@ pub fn purge<D: Disk>(disk: &D, dirs: &Dirs, retain: usize) -> Result<Vec<PathBu
 #[cfg(test)]
 mod tests {
     use super::purge;
-    use crate::testing::{DIR, in_dir};
-    use crate::{Dirs, Disk, simulated::SimulatedDisk};
-    use std::path::Path;
+    use crate::testing::{in_dir, names};
+    use crate::{Dirs, simulated::SimulatedDisk};
 
     const GOOD: &[u8] = b"0123456789\0\0\0\x01/";
 
@@ -57,8 +56,7 @@ mod tests {
             disk.install(&in_dir(name), bytes);
         }
         let removed = purge(&disk, &Dirs::single("/data"), retain).unwrap();
-        let names = disk.list(Path::new(DIR)).unwrap().into_iter().map(|entry| entry.name);
-        (removed.len(), names.collect::<Vec<_>>().join(" "))
+        (removed.len(), names(&disk).join(" "))
     }
 
     #[test]

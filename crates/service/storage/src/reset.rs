@@ -17,6 +17,7 @@
 #[cfg(test)]
 mod tests;
 
+use crate::directories::remove_if_present;
 use crate::error::At;
 use crate::log::remove_after;
 use crate::names::{SPARE_LOG_NAME, is_unfinished, list_logs, list_snapshots};
@@ -26,7 +27,6 @@ use crate::{
 };
 use base::{SessionId, Zxid};
 use std::convert::Infallible;
-use std::io;
 use std::path::{Path, PathBuf};
 use wire::{Acls, NodeRecord, TxnRecord};
 
@@ -54,8 +54,7 @@ impl<D: Disk> TxnLog<D> {
         read: ReadOptions,
     ) -> Result<Truncated, Error> {
         self.roll()?;
-        let disk = self.disk().clone();
-        let truncated = self.guarded(|_| truncate(&disk, dirs, to, read))?;
+        let truncated = self.guarded(|log| truncate(&log.disk, dirs, to, read))?;
         if truncated == Truncated::Done {
             self.forget_after(to);
         }
@@ -70,11 +69,10 @@ impl<D: Disk> TxnLog<D> {
     /// stays.
     pub fn begin_install(&mut self, dirs: &Dirs, at: Zxid, read: ReadOptions) -> Result<(), Error> {
         self.roll()?;
-        let disk = self.disk().clone();
-        self.guarded(|_| {
-            write_number(&disk, &note(dirs), at.0)?;
-            let base = recovery(&disk, dirs, read)?.newest_before(at)?;
-            cut(&disk, dirs, (base, at), read)
+        self.guarded(|log| {
+            write_number(&log.disk, &note(dirs), at.0)?;
+            let base = recovery(&log.disk, dirs, read)?.newest_before(at)?;
+            cut(&log.disk, dirs, (base, at), read)
         })?;
         self.forget_after(at);
         Ok(())
@@ -86,8 +84,7 @@ impl<D: Disk> TxnLog<D> {
     /// # Errors
     /// [`Error::Io`], [`Error::Poisoned`].
     pub fn installed(&mut self, dirs: &Dirs, at: Zxid) -> Result<(), Error> {
-        let disk = self.disk().clone();
-        self.guarded(|_| complete_install(&disk, dirs, at))
+        self.guarded(|log| complete_install(&log.disk, dirs, at))
     }
 }
 
@@ -198,7 +195,7 @@ fn forget_all_but<D: Disk>(disk: &D, dirs: &Dirs, at: Zxid) -> Result<(), Error>
     remove_snapshots(disk, dirs, |zxid| zxid != at)?;
     let logs = dirs.logs();
     for log in list_logs(disk, &logs)?.iter().rev() {
-        remove(disk, &log.path)?;
+        remove_if_present(disk, &log.path)?;
         disk.sync_dir(&logs).at(&logs)?;
     }
     Ok(())
@@ -213,7 +210,7 @@ fn remove_snapshots<D: Disk>(
     let dir = dirs.snapshots();
     for snapshot in list_snapshots(disk, &dir)? {
         if is_void(snapshot.zxid) {
-            remove(disk, &snapshot.path)?;
+            remove_if_present(disk, &snapshot.path)?;
             disk.sync_dir(&dir).at(&dir)?;
         }
     }
@@ -224,18 +221,10 @@ fn remove_snapshots<D: Disk>(
 fn remove_unfinished_snapshots<D: Disk>(disk: &D, dir: &Path) -> Result<(), Error> {
     for entry in disk.list(dir).at(dir)? {
         if is_unfinished(&entry.name) && entry.name != SPARE_LOG_NAME {
-            remove(disk, &dir.join(&entry.name))?;
+            remove_if_present(disk, &dir.join(&entry.name))?;
         }
     }
     disk.sync_dir(dir).at(dir)
-}
-
-/// Removes a file. It is not an error if a purge has already removed it.
-fn remove<D: Disk>(disk: &D, path: &Path) -> Result<(), Error> {
-    match disk.remove(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        other => other.at(path),
-    }
 }
 
 /// The marker file of an install in progress. It contains the snapshot's zxid as a number.

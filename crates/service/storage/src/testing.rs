@@ -1,11 +1,13 @@
-//! Shared test fixtures: payloads, options and small logs.
+//! Shared test fixtures: payloads, options, small logs and a restore target.
 
 use crate::simulated::SimulatedDisk;
-use crate::{Error, LogOptions, LogReader, ReadOptions, TxnLog};
-use base::Zxid;
+use crate::{
+    Begin, Disk, Error, LogOptions, LogReader, ReadOptions, Restore, SnapshotTrailer, TxnLog,
+};
+use base::{SessionId, Zxid};
 use jute::Encode;
 use std::path::{Path, PathBuf};
-use wire::{Txn, TxnHeader, TxnRecord};
+use wire::{Acls, NodeRecord, Txn, TxnHeader, TxnRecord};
 
 pub(crate) const DIR: &str = "/data/version-2";
 
@@ -34,12 +36,23 @@ pub(crate) fn log(disk: &SimulatedDisk) -> TxnLog<SimulatedDisk> {
     TxnLog::new(disk.clone(), DIR, options())
 }
 
+/// An empty disk, and a log on it.
+pub(crate) fn new_log() -> (SimulatedDisk, TxnLog<SimulatedDisk>) {
+    let disk = disk();
+    (disk.clone(), log(&disk))
+}
+
+/// Appends a record with `size` bytes of data, and makes it durable.
+pub(crate) fn commit(log: &mut TxnLog<SimulatedDisk>, zxid: i64, size: usize) {
+    log.append(Zxid(zxid), &payload(zxid, size)).unwrap();
+    log.commit().unwrap();
+}
+
 /// Writes the records with one sync each.
 pub(crate) fn write_one_by_one(disk: &SimulatedDisk, zxids: impl Iterator<Item = i64>) {
     let mut log = log(disk);
     for zxid in zxids {
-        log.append(Zxid(zxid), &payload(zxid, 50)).unwrap();
-        log.commit().unwrap();
+        commit(&mut log, zxid, 50);
     }
 }
 
@@ -56,6 +69,10 @@ pub(crate) fn zxids(reader: &mut LogReader<SimulatedDisk>) -> Result<Vec<i64>, E
     Ok(found)
 }
 
+pub(crate) fn names(disk: &SimulatedDisk) -> Vec<String> {
+    disk.list(Path::new(DIR)).unwrap().into_iter().map(|entry| entry.name).collect()
+}
+
 pub(crate) fn in_dir(name: &str) -> PathBuf {
     Path::new(DIR).join(name)
 }
@@ -64,4 +81,58 @@ pub(crate) fn hex(text: &str) -> Vec<u8> {
     let digits: Vec<char> = text.chars().filter(|c| !c.is_whitespace()).collect();
     let byte = |pair: &[char]| u8::from_str_radix(&pair.iter().collect::<String>(), 16).unwrap();
     digits.chunks(2).map(byte).collect()
+}
+
+/// A restore target that records everything that it receives. Like a tree, it rejects nodes without
+/// a parent.
+#[derive(Debug, Default)]
+pub(crate) struct RecordingTarget {
+    pub(crate) begun: Vec<Begin>,
+    pub(crate) paths: Vec<String>,
+    pub(crate) sessions: Vec<i64>,
+    pub(crate) acls: Vec<i64>,
+    pub(crate) done: Option<(Zxid, SnapshotTrailer)>,
+    pub(crate) txns: Vec<i64>,
+    pub(crate) payloads: Vec<Vec<u8>>,
+}
+
+impl Restore for RecordingTarget {
+    type Error = String;
+
+    fn begin(&mut self, begin: Begin) -> Result<(), String> {
+        let mut begun = std::mem::take(&mut self.begun);
+        begun.push(begin);
+        *self = RecordingTarget { begun, ..RecordingTarget::default() };
+        Ok(())
+    }
+
+    fn session(&mut self, session: SessionId, _: i32) -> Result<(), String> {
+        self.sessions.push(session.0);
+        Ok(())
+    }
+
+    fn acl(&mut self, id: i64, _: &Acls<'_>) -> Result<(), String> {
+        self.acls.push(id);
+        Ok(())
+    }
+
+    fn node(&mut self, node: &NodeRecord<'_>) -> Result<(), String> {
+        let parent = node.path.rsplit_once('/').map(|(parent, _)| parent);
+        if parent.is_some_and(|parent| !self.paths.iter().any(|path| path == parent)) {
+            return Err(format!("{} has no parent", node.path));
+        }
+        self.paths.push(node.path.clone().into_owned());
+        Ok(())
+    }
+
+    fn snapshot_done(&mut self, zxid: Zxid, trailer: &SnapshotTrailer) -> Result<(), String> {
+        self.done = Some((zxid, *trailer));
+        Ok(())
+    }
+
+    fn txn(&mut self, txn: &TxnRecord<'_>, payload: &[u8]) -> Result<(), String> {
+        self.txns.push(txn.header.zxid);
+        self.payloads.push(payload.to_vec());
+        Ok(())
+    }
 }

@@ -5,6 +5,7 @@ use super::format::{ALIGNMENT, PREFIX_SIZE, Prefix, be64, checksum};
 use super::header::HEADER_SIZE;
 use super::record::MARK;
 use super::{Record, SegmentHeader};
+use crate::disk::read_fully;
 use crate::error::At;
 use crate::{Damage, Disk, DiskFile, Error};
 use std::io;
@@ -139,13 +140,8 @@ impl<F: DiskFile> Window<F> {
     fn load(&mut self, offset: u64, size: usize) -> Result<(), Error> {
         self.buffer.resize(size, 0);
         self.start = offset;
-        let mut done = 0;
-        while done < size {
-            let rest = &mut self.buffer[done..];
-            match self.file.read_at(offset + done as u64, rest).at(&self.path)? {
-                0 => return Err(io::Error::from(io::ErrorKind::UnexpectedEof)).at(&self.path),
-                read => done += read,
-            }
+        if read_fully(&self.file, offset, &mut self.buffer).at(&self.path)? < size {
+            return Err(io::Error::from(io::ErrorKind::UnexpectedEof)).at(&self.path);
         }
         Ok(())
     }

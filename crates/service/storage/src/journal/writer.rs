@@ -10,7 +10,7 @@ use super::recover::SPARE_NAME;
 use super::state::State;
 use super::{Entries, Identity, Kept, Record, TornTail};
 use crate::error::At;
-use crate::log::Preallocation;
+use crate::log::{Preallocation, Written};
 use crate::{Ahead, AheadPlan, Disk, DiskFile, Error, SyncDone, SyncJob};
 use base::{Lsn, Zxid};
 use std::path::PathBuf;
@@ -150,8 +150,8 @@ impl<D: Disk> Journal<D> {
                 Err(_) => return journal.sync_all().map(|()| None),
             };
             journal.syncing = Some(journal.appended);
-            let Current { path, number, position, .. } = current;
-            Ok(Some(SyncJob::of(file, path.clone(), *number, *position)))
+            let (path, serial, position) = (current.path.clone(), current.number, current.position);
+            Ok(Some(SyncJob { file, written: Written { path, serial, position, last: None } }))
         })
     }
 
@@ -161,12 +161,12 @@ impl<D: Disk> Journal<D> {
     /// [`Error::Io`], [`Error::Poisoned`]: records that were not yet durable must be considered
     /// lost.
     pub fn end_sync(&mut self, done: SyncDone<D::File>) -> Result<Lsn, Error> {
-        let (file, path, number, position, result) = done.into_parts();
+        let SyncDone { file, written: Written { path, serial, position, .. }, result } = done;
         self.guarded(|journal| {
             result.at(&path)?;
             // The journal may have rolled over meanwhile. In that case the rollover has already
             // made the whole segment durable.
-            if journal.current.number == number {
+            if journal.current.number == serial {
                 journal.current.synced = journal.current.synced.max(position);
                 journal.current.beside = Some(file);
             }

@@ -86,11 +86,6 @@ impl<F> Preallocation<F> {
         self.spare = Some(spare);
     }
 
-    /// Whether a plan is in progress.
-    pub(super) fn is_under_way(&self) -> bool {
-        self.is_under_way
-    }
-
     /// Plans the spare file for a journal's next segment. The file stays blank: it gets its header
     /// only when the segment is started.
     pub(crate) fn plan_blank(&mut self, path: &Path, size: u64) -> Option<AheadPlan> {
@@ -243,7 +238,7 @@ impl<D: Disk> TxnLog<D> {
     /// avoids reserving the space twice.
     #[must_use]
     pub fn awaits_spare(&self) -> bool {
-        self.current.is_none() && self.ahead.is_under_way()
+        self.current.is_none() && self.ahead.is_under_way
     }
 }
 

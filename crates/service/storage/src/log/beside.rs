@@ -17,42 +17,27 @@ use std::path::PathBuf;
 /// A pending sync of a file's latest writes.
 #[derive(Debug)]
 pub struct SyncJob<F> {
-    file: F,
-    written: Written,
+    pub(crate) file: F,
+    pub(crate) written: Written,
 }
 
 /// How much had been written when the job was created.
 #[derive(Debug)]
-struct Written {
-    path: PathBuf,
-    serial: u64,
+pub(crate) struct Written {
+    pub(crate) path: PathBuf,
+    pub(crate) serial: u64,
     /// The job covers everything before this position.
-    position: u64,
-    last: Option<Zxid>,
+    pub(crate) position: u64,
+    /// The last record of a transaction log; `None` for a journal.
+    pub(crate) last: Option<Zxid>,
 }
 
 /// The result of a [`SyncJob`].
 #[derive(Debug)]
 pub struct SyncDone<F> {
-    file: F,
-    written: Written,
-    result: io::Result<()>,
-}
-
-impl<F> SyncJob<F> {
-    /// Creates a job for a file that is not a transaction log, covering writes up to `position`.
-    pub(crate) fn of(file: F, path: PathBuf, serial: u64, position: u64) -> SyncJob<F> {
-        SyncJob { file, written: Written { path, serial, position, last: None } }
-    }
-}
-
-impl<F> SyncDone<F> {
-    /// Returns the file, the other arguments that were passed to [`SyncJob::of`], and the result of
-    /// the sync.
-    pub(crate) fn into_parts(self) -> (F, PathBuf, u64, u64, io::Result<()>) {
-        let SyncDone { file, written, result } = self;
-        (file, written.path, written.serial, written.position, result)
-    }
+    pub(crate) file: F,
+    pub(crate) written: Written,
+    pub(crate) result: io::Result<()>,
 }
 
 impl<F: DiskFile> SyncJob<F> {
@@ -120,13 +105,12 @@ impl<D: Disk> TxnLog<D> {
 mod tests {
     use crate::Error;
     use crate::simulated::Operation;
-    use crate::testing::{disk, log, payload, reader, zxids};
+    use crate::testing::{commit, new_log, payload, reader, zxids};
     use base::{Rng, Zxid};
 
     #[test]
     fn records_appended_during_a_sync_wait_for_the_next_sync() {
-        let disk = disk();
-        let mut log = log(&disk);
+        let (disk, mut log) = new_log();
         log.append(Zxid(1), &payload(1, 10)).unwrap();
         let job = log.begin_sync().unwrap().expect("something to sync");
         log.append(Zxid(2), &payload(2, 10)).unwrap();
@@ -143,10 +127,8 @@ mod tests {
 
     #[test]
     fn a_failed_sync_poisons_the_log() {
-        let disk = disk();
-        let mut log = log(&disk);
-        log.append(Zxid(1), &payload(1, 10)).unwrap();
-        log.commit().unwrap();
+        let (disk, mut log) = new_log();
+        commit(&mut log, 1, 10);
         log.append(Zxid(2), &payload(2, 10)).unwrap();
         let job = log.begin_sync().unwrap().expect("something to sync");
         disk.fail_after(Operation::Sync, 0);
@@ -158,8 +140,7 @@ mod tests {
 
     #[test]
     fn a_roll_meanwhile_makes_all_of_the_old_file_durable_itself() {
-        let disk = disk();
-        let mut log = log(&disk);
+        let (disk, mut log) = new_log();
         log.append(Zxid(1), &payload(1, 10)).unwrap();
         let job = log.begin_sync().unwrap().expect("something to sync");
         log.append(Zxid(2), &payload(2, 10)).unwrap();

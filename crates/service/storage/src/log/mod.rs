@@ -25,6 +25,7 @@ mod writer;
 
 pub use ahead::{Ahead, AheadPlan};
 pub(crate) use ahead::{Preallocation, Spare, make_spare};
+pub(crate) use beside::Written;
 pub use beside::{SyncDone, SyncJob};
 pub use entries::{LogEntry, read_entries};
 pub use reader::{FINDINGS_MAX, Finding, LogReader, LogRecord, ReadOptions, Tail, last_logged};
@@ -48,15 +49,11 @@ const HEADER_SIZE: u64 = wire::SnapshotHeader::SIZE as u64;
 
 /// The checksum stored in the file for a record with this payload.
 #[must_use]
-pub fn record_checksum(payload: &[u8]) -> u64 {
-    adler32(payload)
-}
-
 #[inline]
-fn adler32(bytes: &[u8]) -> u64 {
+pub fn record_checksum(payload: &[u8]) -> u64 {
     // Creating a new instance would repeat the detection of the CPU's vector instructions.
     static EMPTY: LazyLock<Adler32> = LazyLock::new(Adler32::new);
     let mut sum = EMPTY.clone();
-    sum.write(bytes);
+    sum.write(payload);
     u64::from(sum.finish())
 }

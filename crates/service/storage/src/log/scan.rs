@@ -3,7 +3,8 @@
 //! Reads go through a window of about one mebibyte. A length field is checked against the file size
 //! before the window grows to hold the record.
 
-use super::{HEADER_SIZE, PREFIX_SIZE, TRAILER, adler32};
+use super::{HEADER_SIZE, PREFIX_SIZE, TRAILER, record_checksum};
+use crate::disk::read_fully;
 use crate::error::At;
 use crate::{Damage, Disk, DiskFile, Error};
 use jute::{Decode, Reader};
@@ -147,7 +148,7 @@ impl<F: DiskFile> Scan<F> {
             return Ok(Step::Bad(Damage::Trailer));
         }
         let bytes = &self.window[payload.clone()];
-        if adler32(bytes) != checksum {
+        if record_checksum(bytes) != checksum {
             return Ok(Step::Bad(Damage::Checksum));
         }
         let Ok(header) = TxnHeader::decode(&mut Reader::new(bytes)) else {
@@ -160,29 +161,28 @@ impl<F: DiskFile> Scan<F> {
     /// Handles a record whose length exceeds the limit. If the record is otherwise valid, then the
     /// file is not corrupt: the configured limit is just too low.
     fn too_long(&self, offset: u64, checksum: u64, len: usize) -> Result<Step, Error> {
-        let start = offset + PREFIX_SIZE as u64;
-        let end = start + len as u64;
-        if self.byte_at(end)? == Some(TRAILER) && self.checksum_of(start, end)? == checksum {
+        if self.is_intact(offset, checksum, len)? {
             let (path, limit) = (self.path.clone(), self.record_size_max);
             return Err(Error::RecordTooLong { path, offset, len: len as u64, limit });
         }
         Ok(Step::Bad(Damage::Length))
     }
 
-    /// Adler-32 of a range, read in chunks.
-    pub(super) fn checksum_of(&self, start: u64, end: u64) -> Result<u64, Error> {
+    /// Whether the record at `offset`, whose payload has `len` bytes, has its trailer and this
+    /// checksum. The payload is read in chunks.
+    pub(super) fn is_intact(&self, offset: u64, checksum: u64, len: usize) -> Result<bool, Error> {
+        let start = offset + PREFIX_SIZE as u64;
+        let end = start + len as u64;
+        let mut last = [0];
+        if self.file.read_at(end, &mut last).at(&self.path)? != 1 || last != [TRAILER] {
+            return Ok(false);
+        }
         let mut adler = simd_adler32::Adler32::new();
         self.each_chunk(start, end, |chunk| {
             adler.write(chunk);
             true
         })?;
-        Ok(u64::from(adler.finish()))
-    }
-
-    pub(super) fn byte_at(&self, offset: u64) -> Result<Option<u8>, Error> {
-        let mut byte = [0];
-        let read = self.file.read_at(offset, &mut byte).at(&self.path)?;
-        Ok((read == 1).then_some(byte[0]))
+        Ok(u64::from(adler.finish()) == checksum)
     }
 
     pub(super) fn rest_is_zero(&self) -> Result<bool, Error> {
@@ -224,17 +224,12 @@ impl<F: DiskFile> Scan<F> {
         self.window_at += self.done as u64;
         self.done = 0;
         let left = (self.len - self.window_at).min(size.max(CHUNK_SIZE) as u64) as usize;
-        let mut have = self.window.len();
+        let have = self.window.len();
         self.window.resize(left, 0);
-        while have < left {
-            let at = self.window_at + have as u64;
-            match self.file.read_at(at, &mut self.window[have..]).at(&self.path)? {
-                // The writer closed and trimmed the file meanwhile. The removed bytes were zeros,
-                // like the rest of the window.
-                0 => break,
-                read => have += read,
-            }
-        }
+        // The read is short if the writer closed and trimmed the file meanwhile. The removed bytes
+        // were zeros, like the rest of the window.
+        let at = self.window_at + have as u64;
+        read_fully(&self.file, at, &mut self.window[have..]).at(&self.path)?;
         Ok(())
     }
 }

@@ -5,8 +5,8 @@
 //! corrupted after it was acknowledged. The durable mark shows which explanation is right. Without
 //! a mark, corruption is assumed.
 
+use super::PREFIX_SIZE;
 use super::scan::{CHUNK_SIZE, Scan, is_zero, parse_prefix, record_size};
-use super::{PREFIX_SIZE, TRAILER};
 use crate::error::At;
 use crate::{DiskFile, Error};
 use wire::TxnHeader;
@@ -53,8 +53,6 @@ impl<F: DiskFile> Scan<F> {
         if len < TxnHeader::SIZE || record_size(len) > self.len - offset {
             return Ok(false);
         }
-        let start = offset + PREFIX_SIZE as u64;
-        let end = start + len as u64;
-        Ok(self.byte_at(end)? == Some(TRAILER) && self.checksum_of(start, end)? == checksum)
+        self.is_intact(offset, checksum, len)
     }
 }

@@ -7,7 +7,8 @@ use super::{Finding, LogOptions, LogReader, ReadOptions, Tail, TxnLog, last_logg
 use super::{HEADER_SIZE, truncate_log};
 use crate::simulated::{Operation, SimulatedDisk};
 use crate::testing::{
-    DIR, disk, hex, in_dir, log, options, payload, reader, write_one_by_one, zxids,
+    DIR, commit, disk, hex, in_dir, log, names, new_log, options, payload, reader,
+    write_one_by_one, zxids,
 };
 use crate::{Damage, Disk, Error};
 use base::{Rng, Zxid};
@@ -43,18 +44,15 @@ fn file_padding_matches_zookeeper() {
 
     let disk = disk();
     let mut log = TxnLog::new(disk.clone(), DIR, LogOptions::default());
-    log.append(Zxid(1), &payload(1, 10)).unwrap();
-    log.commit().unwrap();
+    commit(&mut log, 1, 10);
     assert_eq!(disk.list(Path::new(DIR)).unwrap()[0].len, 67_108_880);
     assert_eq!(log.file_size(), 67_108_880);
 }
 
 #[test]
 fn a_commit_inside_the_padding_is_one_write_and_one_sync() {
-    let disk = disk();
-    let mut log = log(&disk);
-    log.append(Zxid(1), &payload(1, 10)).unwrap();
-    log.commit().unwrap();
+    let (disk, mut log) = new_log();
+    commit(&mut log, 1, 10);
     let before = disk.counters();
     log.append(Zxid(2), &payload(2, 10)).unwrap();
     log.append(Zxid(3), &payload(3, 10)).unwrap();
@@ -80,8 +78,7 @@ fn rolling_and_restarting_begin_new_files() {
     first.append(Zxid(2), &payload(2, 10)).unwrap();
     first.roll().unwrap();
     assert_eq!(first.last_synced(), Some(Zxid(2)));
-    first.append(Zxid(3), &payload(3, 10)).unwrap();
-    first.commit().unwrap();
+    commit(&mut first, 3, 10);
     assert_eq!(first.total_size(), 2 * (8192 + 16));
     first.reset_total_size();
     assert_eq!(first.total_size(), 8192 + 16);
@@ -89,9 +86,7 @@ fn rolling_and_restarting_begin_new_files() {
     // A new log replaces an existing file of the same name. In real use, such a file cannot hold
     // any acknowledged record.
     write_one_by_one(&disk, 4..=4);
-    let names: Vec<String> =
-        disk.list(Path::new(DIR)).unwrap().into_iter().map(|entry| entry.name).collect();
-    assert_eq!(names, ["log.1", "log.3", "log.4"]);
+    assert_eq!(names(&disk), ["log.1", "log.3", "log.4"]);
     assert_eq!(zxids(&mut reader(&disk, 1)).unwrap(), [1, 2, 3, 4]);
     assert_eq!(zxids(&mut reader(&disk, 3)).unwrap(), [3, 4]);
     let options = ReadOptions::default();
@@ -104,19 +99,15 @@ fn a_size_limit_rolls_after_a_sync() {
     let options = LogOptions { preallocation: 0, size_limit: Some(300), ..options() };
     let mut log = TxnLog::new(disk.clone(), DIR, options);
     for zxid in 1..=7 {
-        log.append(Zxid(zxid), &payload(zxid, 50)).unwrap();
-        log.commit().unwrap();
+        commit(&mut log, zxid, 50);
     }
-    let entries = disk.list(Path::new(DIR)).unwrap();
-    let names: Vec<&str> = entries.iter().map(|entry| entry.name.as_str()).collect();
-    assert_eq!(names, ["log.1", "log.4", "log.7"]);
+    assert_eq!(names(&disk), ["log.1", "log.4", "log.7"]);
     assert_eq!(zxids(&mut reader(&disk, 1)).unwrap(), [1, 2, 3, 4, 5, 6, 7]);
 }
 
 #[test]
 fn a_batch_larger_than_the_padding_and_the_buffer_reads_back() {
-    let disk = disk();
-    let mut log = log(&disk);
+    let (disk, mut log) = new_log();
     for zxid in 1..=9 {
         log.append(Zxid(zxid), &payload(zxid, 700_000)).unwrap();
     }
@@ -134,10 +125,8 @@ fn a_batch_larger_than_the_padding_and_the_buffer_reads_back() {
 #[test]
 fn an_error_poisons_the_log_permanently() {
     for operation in [Operation::Write, Operation::Sync] {
-        let disk = disk();
-        let mut log = log(&disk);
-        log.append(Zxid(1), &payload(1, 10)).unwrap();
-        log.commit().unwrap();
+        let (disk, mut log) = new_log();
+        commit(&mut log, 1, 10);
         disk.fail_after(operation, 0);
         log.append(Zxid(2), &payload(2, 10)).unwrap();
         assert!(matches!(log.commit(), Err(Error::Io { .. })));
@@ -297,8 +286,7 @@ fn invalid_file_headers_are_classified() {
 
 #[test]
 fn a_record_above_the_limit_is_not_damage() {
-    let disk = disk();
-    let mut log = log(&disk);
+    let (disk, mut log) = new_log();
     log.append(Zxid(1), &payload(1, 5000)).unwrap();
     log.append(Zxid(2), &payload(2, 50)).unwrap();
     log.commit().unwrap();

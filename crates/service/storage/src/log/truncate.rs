@@ -6,6 +6,7 @@
 
 use super::reader::{LogReader, ReadOptions};
 use super::{HEADER_SIZE, MARK_OFFSET};
+use crate::directories::remove_durably;
 use crate::error::At;
 use crate::names::list_logs;
 use crate::{Disk, DiskFile, Error};
@@ -53,16 +54,12 @@ pub(crate) fn remove_after<D: Disk>(
 
 /// Removes all files after `path`, and truncates `path` at `end`.
 fn cut_after<D: Disk>(disk: &D, dir: &Path, path: &Path, end: u64) -> Result<(), Error> {
-    let remove = |path: &Path| {
-        disk.remove(path).at(path)?;
-        disk.sync_dir(dir).at(dir)
-    };
     let logs = list_logs(disk, dir)?;
     for log in logs.iter().rev().take_while(|log| log.path != path) {
-        remove(&log.path)?;
+        remove_durably(disk, dir, &log.path)?;
     }
     // If no record would remain, remove the file, because the next file may need the same name.
-    if end <= HEADER_SIZE { remove(path) } else { cut(disk, path, end) }
+    if end <= HEADER_SIZE { remove_durably(disk, dir, path) } else { cut(disk, path, end) }
 }
 
 /// Truncates a file at `end`, which also removes its padding. The file is never appended to again.

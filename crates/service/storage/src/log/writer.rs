@@ -12,7 +12,7 @@
 
 use super::ahead::{Preallocation, Spare, make_spare};
 use super::current::Current;
-use super::{HEADER_SIZE, PREFIX_SIZE, TRAILER, adler32};
+use super::{HEADER_SIZE, PREFIX_SIZE, TRAILER, record_checksum};
 use crate::error::At;
 use crate::names::{BEGUN_LOG_NAME, log_name};
 use crate::{Disk, DiskFile, Error};
@@ -50,7 +50,7 @@ impl Default for LogOptions {
 /// Writes the transaction logs of one directory.
 #[derive(Debug)]
 pub struct TxnLog<D: Disk> {
-    pub(super) disk: D,
+    pub(crate) disk: D,
     pub(super) dir: PathBuf,
     pub(super) options: LogOptions,
     pub(super) current: Option<Current<D::File>>,
@@ -123,7 +123,7 @@ impl<D: Disk> TxnLog<D> {
         let payload = &self.buffer[payload_at..];
         assert!(!payload.is_empty(), "an empty record would read as padding");
         let len = i32::try_from(payload.len()).expect("requests are bounded far below 2 GiB");
-        let checksum = adler32(payload);
+        let checksum = record_checksum(payload);
         self.buffer[start..start + 8].copy_from_slice(&checksum.to_be_bytes());
         self.buffer[start + 8..payload_at].copy_from_slice(&len.to_be_bytes());
         self.buffer.push(TRAILER);
@@ -242,11 +242,6 @@ impl<D: Disk> TxnLog<D> {
     /// Resets the count of [`TxnLog::total_size`]. Call this after rolling the log for a snapshot.
     pub fn reset_total_size(&mut self) {
         self.rolled_size = 0;
-    }
-
-    /// The disk that holds the log.
-    pub(crate) fn disk(&self) -> &D {
-        &self.disk
     }
 
     /// Poisons the log, so that nothing more is written. Call this when something that the log

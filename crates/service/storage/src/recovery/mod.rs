@@ -15,7 +15,7 @@ mod tests;
 
 pub use restore::{Begin, Outcome, Restore, RestoreError, Restored};
 
-use crate::directories::{make_dir, sync_name};
+use crate::directories::{make_dir, remove_durably, sync_name};
 use crate::error::At;
 use crate::log::{Finding, LogReader, ReadOptions, Tail};
 use crate::mark::INITIALIZE;
@@ -106,7 +106,7 @@ impl<D: Disk> Recovery<D> {
         }
         let was_initialized = self.take_initialize()?;
         let mut skipped = Vec::new();
-        let start = self.load_snapshot(target, &mut skipped)?;
+        let start = self.load_newest(&self.candidates, None, target, &mut skipped)?;
         if start.is_none() {
             let without_data = self.without_snapshot(was_initialized)?;
             target.begin(Begin::Empty).map_err(RestoreError::Target)?;
@@ -126,8 +126,7 @@ impl<D: Disk> Recovery<D> {
         if !self.disk.exists(&marker).at(&marker)? {
             return Ok(false);
         }
-        self.disk.remove(&marker).at(&marker)?;
-        self.disk.sync_dir(&self.dirs.log).at(&self.dirs.log)?;
+        remove_durably(&self.disk, &self.dirs.log, &marker)?;
         Ok(true)
     }
 
@@ -173,10 +172,7 @@ fn repair<D: Disk>(disk: &D, logs: &Path, findings: &[Finding]) -> Result<(), Er
     for finding in findings {
         match finding {
             Finding::TornTail { path, offset, .. } => crate::log::cut(disk, path, *offset)?,
-            Finding::Unbegun(path) => {
-                disk.remove(path).at(path)?;
-                disk.sync_dir(logs).at(logs)?;
-            }
+            Finding::Unbegun(path) => remove_durably(disk, logs, path)?,
             Finding::TornMiddle { .. } | Finding::OutOfOrder { .. } | Finding::Gap { .. } => {}
         }
     }

@@ -1,6 +1,7 @@
 //! The visitor trait and the two passes that feed it: a snapshot, then the log.
 
 use super::{Recovery, repair};
+use crate::directories::remove_durably;
 use crate::error::At;
 use crate::log::{Finding, LogReader, LogRecord, ReadOptions, Tail, settle, trim};
 use crate::names::SnapshotFile;
@@ -144,18 +145,10 @@ enum SkipReason<E> {
 }
 
 impl<D: Disk> Recovery<D> {
-    /// Feeds the newest valid snapshot to the target. Returns `None` if there are no snapshots.
-    pub(super) fn load_snapshot<R: Restore>(
-        &self,
-        target: &mut R,
-        skipped: &mut Vec<(SnapshotFile, Error)>,
-    ) -> Result<Option<Zxid>, RestoreError<R::Error>> {
-        self.load_newest(&self.candidates, None, target, skipped)
-    }
-
     /// Loads the first valid snapshot in `candidates` (sorted newest first) into `target`. Skips
-    /// snapshots that may include transactions after `end`.
-    fn load_newest<R: Restore>(
+    /// snapshots that may include transactions after `end`. Returns `None` if there are no
+    /// candidates.
+    pub(super) fn load_newest<R: Restore>(
         &self,
         candidates: &[SnapshotFile],
         end: Option<Zxid>,
@@ -203,8 +196,11 @@ impl<D: Disk> Recovery<D> {
 
     /// The newest valid snapshot that includes no transaction after `at`.
     pub(crate) fn newest_before(&self, at: Zxid) -> Result<Option<Zxid>, Error> {
-        let earlier = self.candidates.partition_point(|snapshot| snapshot.zxid > at);
-        self.newest_good(&self.candidates[earlier..], Some(at))
+        self.newest_good(self.candidates_up_to(at), Some(at))
+    }
+
+    fn candidates_up_to(&self, at: Zxid) -> &[SnapshotFile] {
+        &self.candidates[self.candidates.partition_point(|snapshot| snapshot.zxid > at)..]
     }
 
     /// Whether there is a valid snapshot with this zxid.
@@ -239,14 +235,9 @@ impl<D: Disk> Recovery<D> {
     ) -> Result<Restored, RestoreError<R::Error>> {
         let logs = self.dirs.logs();
         let not_there = || Error::NotInLog { dir: logs.clone(), zxid: at };
-        let earlier = self.candidates.partition_point(|snapshot| snapshot.zxid > at);
         let mut skipped_snapshots = Vec::new();
-        let start = self.load_newest(
-            &self.candidates[earlier..],
-            Some(at),
-            target,
-            &mut skipped_snapshots,
-        )?;
+        let start =
+            self.load_newest(self.candidates_up_to(at), Some(at), target, &mut skipped_snapshots)?;
         let mut last = start.ok_or_else(not_there)?;
         let options = ReadOptions { tail: Tail::Live, refuse_gaps: true, ..self.options.read };
         let mut reader = LogReader::open(self.disk.clone(), &logs, last.next(), options)?;
@@ -295,8 +286,7 @@ impl<D: Disk> Recovery<D> {
         // Remove empty files. An empty file is named after the zxid of a record that was never
         // written, and the next record may have a lower zxid than that.
         for file in empty.iter().rev() {
-            self.disk.remove(&file.path).at(&file.path)?;
-            self.disk.sync_dir(&logs).at(&logs)?;
+            remove_durably(&self.disk, &logs, &file.path)?;
         }
         trim(&self.disk, &logs);
         Ok(Restored {

@@ -1,69 +1,17 @@
 //! Tests the startup rules, and recovery from thousands of simulated crashes.
 
-use super::{Begin, Outcome, Recovery, RecoveryOptions, Restore, RestoreError, Restored};
+use super::{Begin, Outcome, Recovery, RecoveryOptions, RestoreError, Restored};
 use crate::simulated::{MetadataMode, Operation, SimulatedDisk};
-use crate::testing::{DIR, in_dir, log, options, payload, write_one_by_one};
+use crate::testing::{
+    DIR, RecordingTarget, in_dir, log, names, options, payload, write_one_by_one,
+};
 use crate::{
-    AheadPlan, Compression, Damage, Dirs, Disk, Error, Finding, LogOptions, SnapshotTrailer,
-    SnapshotWriter, TxnLog, make_dir,
+    AheadPlan, Compression, Damage, Dirs, Disk, Error, Finding, LogOptions, SnapshotWriter, TxnLog,
+    make_dir,
 };
 use base::{Rng, SessionId, Zxid};
 use std::path::Path;
-use wire::{Acls, NodeRecord, StatPersisted, TxnRecord};
-
-/// A restore target that records everything that it receives. Like a tree, it rejects nodes without
-/// a parent.
-#[derive(Debug, Default)]
-struct RecordingTarget {
-    begun: Vec<Begin>,
-    paths: Vec<String>,
-    sessions: Vec<i64>,
-    acls: Vec<i64>,
-    done: Option<(Zxid, SnapshotTrailer)>,
-    txns: Vec<i64>,
-    payloads: Vec<Vec<u8>>,
-}
-
-impl Restore for RecordingTarget {
-    type Error = String;
-
-    fn begin(&mut self, begin: Begin) -> Result<(), String> {
-        let mut begun = std::mem::take(&mut self.begun);
-        begun.push(begin);
-        *self = RecordingTarget { begun, ..RecordingTarget::default() };
-        Ok(())
-    }
-
-    fn session(&mut self, session: SessionId, _: i32) -> Result<(), String> {
-        self.sessions.push(session.0);
-        Ok(())
-    }
-
-    fn acl(&mut self, id: i64, _: &Acls<'_>) -> Result<(), String> {
-        self.acls.push(id);
-        Ok(())
-    }
-
-    fn node(&mut self, node: &NodeRecord<'_>) -> Result<(), String> {
-        let parent = node.path.rsplit_once('/').map(|(parent, _)| parent);
-        if parent.is_some_and(|parent| !self.paths.iter().any(|path| path == parent)) {
-            return Err(format!("{} has no parent", node.path));
-        }
-        self.paths.push(node.path.clone().into_owned());
-        Ok(())
-    }
-
-    fn snapshot_done(&mut self, zxid: Zxid, trailer: &SnapshotTrailer) -> Result<(), String> {
-        self.done = Some((zxid, *trailer));
-        Ok(())
-    }
-
-    fn txn(&mut self, txn: &TxnRecord<'_>, payload: &[u8]) -> Result<(), String> {
-        self.txns.push(txn.header.zxid);
-        self.payloads.push(payload.to_vec());
-        Ok(())
-    }
-}
+use wire::{NodeRecord, StatPersisted};
 
 fn recover_with(
     disk: &SimulatedDisk,
@@ -102,10 +50,6 @@ fn disk() -> SimulatedDisk {
     let disk = crate::testing::disk();
     snapshot(&disk, 0, &["", "/zookeeper"]);
     disk
-}
-
-fn names(disk: &SimulatedDisk) -> Vec<String> {
-    disk.list(Path::new(DIR)).unwrap().into_iter().map(|entry| entry.name).collect()
 }
 
 #[test]
@@ -292,15 +236,8 @@ impl CrashFixture {
                 done
             }
             5 => self.log.flush(),
-            6 => {
-                let done = self.log.roll();
-                if done.is_ok() {
-                    self.synced = self.sizes.len();
-                }
-                done
-            }
-            _ => {
-                let done = self.log.commit();
+            choice => {
+                let done = if choice == 6 { self.log.roll() } else { self.log.commit() };
                 if done.is_ok() {
                     self.synced = self.sizes.len();
                 }

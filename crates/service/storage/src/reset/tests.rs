@@ -2,14 +2,14 @@
 
 use super::{NullTarget, Truncated};
 use crate::simulated::{MetadataMode, Operation, SimulatedDisk};
-use crate::testing::{DIR, in_dir, options, payload};
+use crate::testing::{DIR, RecordingTarget, in_dir, options, payload};
 use crate::{
     Begin, Compression, Dirs, Disk, Error, LogOptions, ReadOptions, Recovery, RecoveryOptions,
-    Restore, RestoreError, SnapshotTrailer, SnapshotWriter, TxnLog, make_dir,
+    Restore, RestoreError, SnapshotWriter, TxnLog, make_dir,
 };
-use base::{Rng, SessionId, Zxid};
+use base::{Rng, Zxid};
 use std::path::Path;
-use wire::{Acls, NodeRecord, StatPersisted, TxnRecord};
+use wire::{NodeRecord, StatPersisted};
 
 /// Two histories. A record's size shows which history it belongs to, and so does a path in a
 /// snapshot.
@@ -56,7 +56,7 @@ fn snapshot(
 }
 
 /// The state that recovery finds.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, PartialEq, Eq)]
 struct State {
     snapshot: Option<i64>,
     path: String,
@@ -65,6 +65,14 @@ struct State {
 }
 
 impl State {
+    fn of(mut fed: RecordingTarget) -> State {
+        let Some(Begin::Snapshot(zxid)) = fed.begun.pop() else { panic!("no snapshot") };
+        let overhead = payload(0, 0).len();
+        let sizes = fed.payloads.iter().map(|payload| payload.len() - overhead);
+        let txns = fed.txns.into_iter().zip(sizes).collect();
+        State { snapshot: Some(zxid.0), path: fed.paths.pop().unwrap(), txns }
+    }
+
     fn last(&self) -> i64 {
         self.txns.last().map(|(zxid, _)| *zxid).or(self.snapshot).unwrap()
     }
@@ -76,56 +84,21 @@ impl State {
     }
 }
 
-impl Restore for State {
-    type Error = String;
-
-    fn begin(&mut self, begin: Begin) -> Result<(), String> {
-        let Begin::Snapshot(zxid) = begin else { return Err("no snapshot".into()) };
-        *self = State { snapshot: Some(zxid.0), ..State::default() };
-        Ok(())
-    }
-
-    fn session(&mut self, _: SessionId, _: i32) -> Result<(), String> {
-        Ok(())
-    }
-
-    fn acl(&mut self, _: i64, _: &Acls<'_>) -> Result<(), String> {
-        Ok(())
-    }
-
-    fn node(&mut self, node: &NodeRecord<'_>) -> Result<(), String> {
-        self.path = node.path.clone().into_owned();
-        Ok(())
-    }
-
-    fn snapshot_done(&mut self, _: Zxid, _: &SnapshotTrailer) -> Result<(), String> {
-        Ok(())
-    }
-
-    fn txn(&mut self, txn: &TxnRecord<'_>, payload: &[u8]) -> Result<(), String> {
-        let overhead = crate::testing::payload(0, 0).len();
-        self.txns.push((txn.header.zxid, payload.len() - overhead));
-        Ok(())
-    }
-}
-
 fn recover(disk: &SimulatedDisk) -> Result<State, RestoreError<String>> {
-    let mut state = State::default();
-    Recovery::open(disk.clone(), dirs(), RecoveryOptions::default())?.restore(&mut state)?;
-    Ok(state)
+    let mut fed = RecordingTarget::default();
+    Recovery::open(disk.clone(), dirs(), RecoveryOptions::default())?.restore(&mut fed)?;
+    Ok(State::of(fed))
 }
 
 fn reach(disk: &SimulatedDisk, at: i64) -> Result<State, RestoreError<String>> {
-    let mut state = State::default();
+    let mut fed = RecordingTarget::default();
     let recovery = Recovery::open(disk.clone(), dirs(), RecoveryOptions::default())?;
-    recovery.restore_to(&mut state, Zxid(at))?;
-    Ok(state)
+    recovery.restore_to(&mut fed, Zxid(at))?;
+    Ok(State::of(fed))
 }
 
 fn names(disk: &SimulatedDisk) -> String {
-    let names: Vec<String> =
-        disk.list(Path::new(DIR)).unwrap().into_iter().map(|entry| entry.name).collect();
-    names.join(" ")
+    crate::testing::names(disk).join(" ")
 }
 
 /// A disk with snapshots 0, 4 and 7, and records 1 to 9. The log files begin with records 1, 3 and

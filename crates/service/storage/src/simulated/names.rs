@@ -81,11 +81,10 @@ impl Names {
 
     pub(super) fn sync(&mut self, dir: &Path) {
         let mode = self.mode;
-        let (done, left) = std::mem::take(&mut self.pending)
+        let (done, left): (Vec<Change>, _) = std::mem::take(&mut self.pending)
             .into_iter()
             .partition(|change| mode == MetadataMode::Ordered || change.touches(dir));
         self.pending = left;
-        let done: Vec<Change> = done;
         done.iter().for_each(|change| change.apply(&mut self.durable));
     }
 

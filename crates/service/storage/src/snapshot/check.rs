@@ -2,6 +2,7 @@
 //! a few bytes.
 
 use super::xerial::MAGIC;
+use crate::disk::read_fully;
 use crate::error::At;
 use crate::names::{Compression, SnapshotFile, list_snapshots};
 use crate::{Disk, DiskFile, Error};
@@ -68,14 +69,7 @@ pub fn newest_valid<D: Disk>(
 
 fn holds<F: DiskFile>(file: &F, offset: u64, expected: &[u8]) -> io::Result<bool> {
     let mut found = vec![0; expected.len()];
-    let mut have = 0;
-    while have < found.len() {
-        match file.read_at(offset + have as u64, &mut found[have..])? {
-            0 => return Ok(false),
-            read => have += read,
-        }
-    }
-    Ok(found == expected)
+    Ok(read_fully(file, offset, &mut found)? == expected.len() && found == expected)
 }
 
 /// The last bytes of an uncompressed snapshot: "/", encoded as a string.

@@ -90,7 +90,7 @@ impl<D: Disk> SnapshotWriter<D> {
         for (session, timeout_ms) in sessions {
             put_long(&mut self.pending, session.0);
             put_int(&mut self.pending, timeout_ms);
-            self.spill_if_large()?;
+            self.write()?;
         }
         Ok(())
     }
@@ -109,7 +109,7 @@ impl<D: Disk> SnapshotWriter<D> {
             put_long(&mut self.pending, id);
             put_int(&mut self.pending, count(list.len()));
             list.iter().for_each(|acl| acl.encode(&mut self.pending));
-            self.spill_if_large()?;
+            self.write()?;
         }
         Ok(())
     }
@@ -123,7 +123,7 @@ impl<D: Disk> SnapshotWriter<D> {
         self.enter(Section::Nodes, Section::Nodes);
         assert!(node.path != END_MARK, "the root is written as the empty path");
         node.encode(&mut self.pending);
-        self.spill_if_large()
+        self.write()
     }
 
     /// Returns the buffer into which nodes can be encoded directly. This is for a caller that must
@@ -138,7 +138,7 @@ impl<D: Disk> SnapshotWriter<D> {
     /// # Errors
     /// [`Error::Io`].
     pub fn write(&mut self) -> Result<(), Error> {
-        self.spill_if_large()
+        if self.pending.len() >= SPILL_SIZE { self.spill() } else { Ok(()) }
     }
 
     /// Completes the snapshot and makes it durable under its final name. `digest` and `last_zxid`
@@ -208,10 +208,6 @@ impl<D: Disk> SnapshotWriter<D> {
         put_long(&mut self.pending, i64::from(self.checksum.finish()));
         put_string(&mut self.pending, END_MARK);
         Ok(())
-    }
-
-    fn spill_if_large(&mut self) -> Result<(), Error> {
-        if self.pending.len() >= SPILL_SIZE { self.spill() } else { Ok(()) }
     }
 
     fn spill(&mut self) -> Result<(), Error> {

@@ -1,12 +1,10 @@
 //! Runs the same workload under three kinds of fault: each disk operation fails in turn, the disk
 //! fills up at many different sizes, and a bit is flipped in each byte in turn.
 
-use super::super::{Journal, Record, Refusal, read_journal};
+use super::super::{Record, Refusal, read_journal};
 use super::model::Model;
 use super::script::{KINDS, Run, Step};
-use super::{
-    DIR, IDENTITY, OPTIONS, disk, disk_of, entry, opened, recover, segment, write_entries,
-};
+use super::{DIR, disk, disk_of, entry, new_journal, opened, recover, segment, write_entries};
 use crate::simulated::{MetadataMode, Operation, SimulatedDisk};
 use crate::{Disk, DiskFile, Error};
 use base::{Lsn, Rng, Zxid};
@@ -124,8 +122,7 @@ fn a_torn_batch_is_cut_and_reported_once() {
 #[test]
 fn a_mark_does_not_cover_writes_made_during_the_sync() {
     for seed in 0..100 {
-        let disk = disk();
-        let mut journal = opened(&disk);
+        let (disk, mut journal) = new_journal();
         entry(&mut journal, 1, &[1; 100]);
         let done = journal.begin_sync().unwrap().expect("something to sync").perform();
         entry(&mut journal, 2, &[2; 1500]);
@@ -174,33 +171,23 @@ fn a_flip_is_refused_or_changes_nothing() {
 #[test]
 fn damage_to_the_last_batch_reads_as_a_torn_tail_unless_the_journal_was_closed() {
     for is_closed in [false, true] {
-        let disk = disk();
-        let mut journal = opened(&disk);
+        let (disk, mut journal) = new_journal();
         for lsn in 1..=3 {
             entry(&mut journal, lsn, &[lsn as u8; 100]);
             journal.commit().unwrap();
         }
-        let last = {
-            let mut offsets = Vec::new();
-            read_journal(&disk, Path::new(DIR), None, |item| {
-                if matches!(item.record, Record::Entry { .. }) {
-                    offsets.push(item.offset);
-                }
-            })
-            .unwrap();
-            offsets
-        };
+        let (last, _) = entry_records(&disk)[2];
         if is_closed {
             journal.close().unwrap();
         }
-        disk.flip_bit(&segment(1), (last[2] + 40) * 8);
+        disk.flip_bit(&segment(1), (last + 40) * 8);
         match (is_closed, recover(&disk)) {
             (false, Ok(recovered)) => {
                 let torn = recovered.torn.expect("it is told");
-                assert_eq!((torn.offset, recovered.journal.next()), (last[2], Zxid(3)));
+                assert_eq!((torn.offset, recovered.journal.next()), (last, Zxid(3)));
             }
             (true, Err(Error::Journal(Refusal::Corrupt { offset, .. }))) => {
-                assert_eq!(offset, last[2]);
+                assert_eq!(offset, last);
             }
             (_, other) => panic!("{:?}", other.err().map(|error| error.to_string())),
         }
@@ -216,13 +203,7 @@ fn a_lost_or_stray_write_before_the_mark_is_refused() {
     file.write_at(512, &[0; 512]).unwrap();
     assert!(recover(&zeroed).is_err(), "a sector that never came");
     // Overwrite a record with a valid one of the same length from elsewhere in the segment.
-    let mut places = Vec::new();
-    read_journal(&disk, Path::new(DIR), None, |item| {
-        if matches!(item.record, Record::Entry { .. }) {
-            places.push((item.offset, item.size));
-        }
-    })
-    .unwrap();
+    let places = entry_records(&disk);
     let (from, size) = places[3];
     let mut bytes = vec![0; size as usize];
     let mut file = disk.open_rw(&segment(1)).unwrap();
@@ -232,10 +213,21 @@ fn a_lost_or_stray_write_before_the_mark_is_refused() {
     assert!(error.contains("a misplaced record"), "{error}");
 }
 
+/// The offset and the size of each entry's record.
+fn entry_records(disk: &SimulatedDisk) -> Vec<(u64, u64)> {
+    let mut places = Vec::new();
+    read_journal(disk, Path::new(DIR), None, |item| {
+        if matches!(item.record, Record::Entry { .. }) {
+            places.push((item.offset, item.size));
+        }
+    })
+    .unwrap();
+    places
+}
+
 /// A disk with ten durable entries and a multi-sector batch interrupted by a crash.
 fn torn_disk(seed: u64) -> SimulatedDisk {
-    let disk = disk();
-    let mut journal = opened(&disk);
+    let (disk, mut journal) = new_journal();
     for lsn in 1..=10 {
         entry(&mut journal, lsn, &[lsn as u8; 100]);
     }
@@ -250,8 +242,7 @@ fn torn_disk(seed: u64) -> SimulatedDisk {
 
 /// Recovers the journal and returns its full contents.
 fn kept(disk: &SimulatedDisk) -> Model {
-    let recovered = Journal::recover(disk.clone(), DIR, IDENTITY, OPTIONS);
-    let mut journal = recovered.unwrap_or_else(|error| panic!("{error}")).journal;
+    let mut journal = opened(disk);
     let first = journal.first();
     let (kept, last) = (journal.kept().clone(), journal.next().0 - 1);
     let mut model = Model { kept, last, ..Model::default() };

@@ -34,6 +34,12 @@ fn opened(disk: &SimulatedDisk) -> Journal<SimulatedDisk> {
     recover(disk).unwrap_or_else(|error| panic!("{error}")).journal
 }
 
+/// An empty disk, and a journal on it.
+fn new_journal() -> (SimulatedDisk, Journal<SimulatedDisk>) {
+    let disk = disk();
+    (disk.clone(), opened(&disk))
+}
+
 fn segment(number: u64) -> PathBuf {
     Path::new(DIR).join(super::recover::segment_name(number))
 }
@@ -95,8 +101,7 @@ fn committed_records_survive_a_crash() {
 
 #[test]
 fn a_batch_costs_one_write_and_one_sync() {
-    let disk = disk();
-    let mut journal = opened(&disk);
+    let (disk, mut journal) = new_journal();
     for round in 0..3 {
         let before = disk.counters();
         for n in 1..=10 {
@@ -112,8 +117,7 @@ fn a_batch_costs_one_write_and_one_sync() {
 
 #[test]
 fn records_appended_during_a_sync_wait_for_the_next() {
-    let disk = disk();
-    let mut journal = opened(&disk);
+    let (disk, mut journal) = new_journal();
     entry(&mut journal, 1, b"one");
     let job = journal.begin_sync().unwrap().expect("something to sync");
     entry(&mut journal, 2, b"two");
@@ -128,8 +132,7 @@ fn records_appended_during_a_sync_wait_for_the_next() {
 
 #[test]
 fn a_spare_segment_is_used_and_a_leftover_removed() {
-    let disk = disk();
-    let mut journal = opened(&disk);
+    let (disk, mut journal) = new_journal();
     let plan = journal.plan_ahead().expect("nothing is prepared");
     assert!(journal.plan_ahead().is_none(), "one at a time");
     journal.done_ahead(plan.perform(&disk));
@@ -149,8 +152,7 @@ fn a_spare_segment_is_used_and_a_leftover_removed() {
 
 #[test]
 fn a_record_longer_than_a_segment_has_one_of_its_own() {
-    let disk = disk();
-    let mut journal = opened(&disk);
+    let (disk, mut journal) = new_journal();
     entry(&mut journal, 1, b"small");
     entry(&mut journal, 2, &[7; 300_000]);
     entry(&mut journal, 3, b"small");
@@ -164,8 +166,7 @@ fn a_record_longer_than_a_segment_has_one_of_its_own() {
 
 #[test]
 fn compaction_keeps_what_the_caller_and_the_checkpoint_need() {
-    let disk = disk();
-    let mut journal = opened(&disk);
+    let (disk, mut journal) = new_journal();
     for lsn in 1..=100 {
         entry(&mut journal, lsn, &[3; 200]);
     }
@@ -189,8 +190,7 @@ fn compaction_keeps_what_the_caller_and_the_checkpoint_need() {
 
 #[test]
 fn a_long_segment_is_freed_in_pieces() {
-    let disk = disk();
-    let mut journal = opened(&disk);
+    let (disk, mut journal) = new_journal();
     entry(&mut journal, 1, &vec![3; 10 << 20]);
     for lsn in 2..=20 {
         entry(&mut journal, lsn, &[3; 200]);
@@ -206,8 +206,7 @@ fn a_long_segment_is_freed_in_pieces() {
 
 #[test]
 fn a_received_snapshot_replaces_all_entries() {
-    let disk = disk();
-    let mut journal = opened(&disk);
+    let (disk, mut journal) = new_journal();
     entry(&mut journal, 1, b"old");
     journal.append(Lsn(2), &Record::Checkpoint { at: Zxid(500), state: b"s" }).unwrap();
     entry(&mut journal, 3, b"new");
@@ -219,8 +218,7 @@ fn a_received_snapshot_replaces_all_entries() {
 
 #[test]
 fn after_a_failure_nothing_is_written() {
-    let disk = disk();
-    let mut journal = opened(&disk);
+    let (disk, mut journal) = new_journal();
     entry(&mut journal, 1, b"one");
     journal.commit().unwrap();
     entry(&mut journal, 2, b"two");
@@ -246,8 +244,7 @@ fn appending_an_invalid_record_panics() {
         Record::Mark { durable: 0 },
     ];
     for record in bad {
-        let disk = disk();
-        let mut journal = opened(&disk);
+        let (_, mut journal) = new_journal();
         entry(&mut journal, 1, b"one");
         journal.append(Lsn(2), &Record::Checkpoint { at: Zxid(1), state: b"" }).unwrap();
         let append = std::panic::AssertUnwindSafe(|| journal.append(Lsn(3), &record));

@@ -2,7 +2,9 @@
 
 use super::super::header::HEADER_SIZE;
 use super::super::{Identity, Journal, Record};
-use super::{DIR, IDENTITY, OPTIONS, disk, entry, opened, recover, segment, write_entries};
+use super::{
+    DIR, IDENTITY, OPTIONS, disk, entry, new_journal, opened, recover, segment, write_entries,
+};
 use crate::Disk;
 use crate::simulated::SimulatedDisk;
 use base::{Lsn, NodeId, Zxid};
@@ -106,8 +108,7 @@ fn a_segment_that_ends_early_is_refused_unless_it_is_the_last() {
 #[test]
 fn an_unreadable_record_of_a_good_checksum_is_refused_even_at_the_end() {
     use super::super::format::put_record;
-    let disk = disk();
-    let mut journal = opened(&disk);
+    let (disk, mut journal) = new_journal();
     journal.append(Lsn(1), &Record::Truncate { to: Zxid(0) }).unwrap();
     journal.commit().unwrap();
     let (position, seal) =

@@ -11,8 +11,7 @@ fn lens(disk: &SimulatedDisk) -> Vec<u64> {
 
 #[test]
 fn a_segment_that_ended_keeps_no_padding() {
-    let disk = disk();
-    let mut journal = opened(&disk);
+    let (disk, mut journal) = new_journal();
     entry(&mut journal, 1, b"small");
     entry(&mut journal, 2, &[7; 4000]);
     journal.commit().unwrap();
@@ -56,8 +55,7 @@ fn a_small_disk_is_reserved_in_part_and_then_written_to_its_end() {
 #[test]
 fn a_segment_that_cannot_be_begun_leaves_no_file_behind() {
     for operation in [Operation::Write, Operation::Sync] {
-        let disk = disk();
-        let mut journal = opened(&disk);
+        let (disk, mut journal) = new_journal();
         entry(&mut journal, 1, b"small");
         journal.commit().unwrap();
         disk.fail_after(operation, 0);
@@ -70,8 +68,7 @@ fn a_segment_that_cannot_be_begun_leaves_no_file_behind() {
 
 #[test]
 fn a_segment_is_extended_at_the_open_file_limit() {
-    let disk = disk();
-    let mut journal = opened(&disk);
+    let (disk, mut journal) = new_journal();
     disk.set_lack_of_files(true);
     for lsn in 1..=100 {
         entry(&mut journal, lsn, &[1; 100]);

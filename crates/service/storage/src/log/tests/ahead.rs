@@ -13,8 +13,7 @@ fn work_ahead(log: &mut TxnLog<SimulatedDisk>, disk: &SimulatedDisk) -> bool {
 
 #[test]
 fn with_a_spare_a_roll_allocates_and_syncs_nothing_but_the_name() {
-    let disk = disk();
-    let mut log = log(&disk);
+    let (disk, mut log) = new_log();
     assert!(work_ahead(&mut log, &disk));
     let before = disk.counters();
     log.append(Zxid(1), &payload(1, 10)).unwrap();
@@ -25,8 +24,7 @@ fn with_a_spare_a_roll_allocates_and_syncs_nothing_but_the_name() {
     log.roll().unwrap();
     assert!(work_ahead(&mut log, &disk));
     assert!(!work_ahead(&mut log, &disk));
-    log.append(Zxid(2), &payload(2, 10)).unwrap();
-    log.commit().unwrap();
+    commit(&mut log, 2, 10);
     assert!(work_ahead(&mut log, &disk));
     log.close().unwrap();
     let entries = disk.list(Path::new(DIR)).unwrap();
@@ -55,12 +53,10 @@ fn a_file_that_is_three_quarters_full_grows_ahead_and_rolls_no_earlier() {
     let disk = disk();
     let options = LogOptions { size_limit: Some(100_000), preallocation: 65_536, ..options() };
     let mut log = TxnLog::new(disk.clone(), DIR, options);
-    log.append(Zxid(1), &payload(1, 40_000)).unwrap();
-    log.commit().unwrap();
+    commit(&mut log, 1, 40_000);
     assert!(work_ahead(&mut log, &disk), "a spare");
     assert!(!work_ahead(&mut log, &disk), "there is room");
-    log.append(Zxid(2), &payload(2, 10_000)).unwrap();
-    log.commit().unwrap();
+    commit(&mut log, 2, 10_000);
     assert!(work_ahead(&mut log, &disk), "growth");
     assert!(!work_ahead(&mut log, &disk), "it has grown");
     assert_eq!(disk.contents(&in_dir("log.1")).unwrap().len(), 2 * 65_536 + 16);
@@ -80,17 +76,14 @@ fn a_file_that_is_three_quarters_full_grows_ahead_and_rolls_no_earlier() {
 #[test]
 fn failed_preallocation_falls_back_to_inline() {
     for operation in [Operation::Name, Operation::Write, Operation::Sync] {
-        let disk = disk();
-        let mut log = log(&disk);
-        log.append(Zxid(1), &payload(1, 10)).unwrap();
-        log.commit().unwrap();
+        let (disk, mut log) = new_log();
+        commit(&mut log, 1, 10);
         disk.fail_after(operation, 0);
         assert!(work_ahead(&mut log, &disk));
         assert!(disk.contents(&in_dir("new-log.tmp")).is_none());
         assert!(!work_ahead(&mut log, &disk), "not again for this file");
         log.roll().unwrap();
-        log.append(Zxid(2), &payload(2, 10)).unwrap();
-        log.commit().unwrap();
+        commit(&mut log, 2, 10);
         assert!(work_ahead(&mut log, &disk));
         assert_eq!(zxids(&mut reader(&disk, 1)).unwrap(), [1, 2]);
     }
@@ -102,8 +95,7 @@ fn no_failure_leaves_a_log_without_a_header() {
     let mut failures = 0;
     for operation in [Operation::Name, Operation::Write, Operation::Sync] {
         for skipped in 0..3 {
-            let disk = disk();
-            let mut log = log(&disk);
+            let (disk, mut log) = new_log();
             disk.fail_after(operation, skipped);
             let appended = log.append(Zxid(1), &payload(1, 10));
             failures += u32::from(appended.and_then(|()| log.commit()).is_err());

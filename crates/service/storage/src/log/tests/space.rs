@@ -15,8 +15,7 @@ fn log_on(disk: &SimulatedDisk, preallocation: u64) -> TxnLog<SimulatedDisk> {
 #[test]
 fn a_file_that_ends_keeps_its_records_and_no_padding() {
     for (seed, fails) in (0..200).flat_map(|seed| [(seed, false), (seed, true)]) {
-        let disk = disk();
-        let mut log = log(&disk);
+        let (disk, mut log) = new_log();
         for zxid in 1..=5 {
             log.append(Zxid(zxid), &payload(zxid, 50)).unwrap();
         }
@@ -88,23 +87,20 @@ fn a_small_disk_is_reserved_in_part_and_then_written_to_its_end() {
 fn background_growth_skips_a_closed_file() {
     let disk = disk();
     let mut log = log_on(&disk, 65_536);
-    log.append(Zxid(1), &payload(1, 60_000)).unwrap();
-    log.commit().unwrap();
+    commit(&mut log, 1, 60_000);
     let growth = log.plan_ahead().expect("it is nearly full");
     log.roll().unwrap();
     let end = len(&disk, "log.1");
     assert!(end < 65_536, "{end}");
     log.done_ahead(growth.perform(&disk));
     assert_eq!(len(&disk, "log.1"), end);
-    log.append(Zxid(2), &payload(2, 10)).unwrap();
-    log.commit().unwrap();
+    commit(&mut log, 2, 10);
     assert_eq!(len(&disk, "log.2"), 65_536 + 16);
 }
 
 #[test]
 fn records_wait_for_a_file_that_cannot_be_opened() {
-    let disk = disk();
-    let mut log = log(&disk);
+    let (disk, mut log) = new_log();
     disk.set_lack_of_files(true);
     for zxid in 1..=2 {
         log.append(Zxid(zxid), &payload(zxid, 50)).unwrap();
@@ -113,8 +109,7 @@ fn records_wait_for_a_file_that_cannot_be_opened() {
         assert_eq!(log.last_synced(), None);
     }
     disk.set_lack_of_files(false);
-    log.append(Zxid(3), &payload(3, 50)).unwrap();
-    log.commit().unwrap();
+    commit(&mut log, 3, 50);
     assert_eq!(log.last_synced(), Some(Zxid(3)));
     // The spare exists, but the rename cannot be synced because the directory cannot be opened.
     log.roll().unwrap();
@@ -133,9 +128,7 @@ fn records_wait_for_a_file_that_cannot_be_opened() {
     disk.set_lack_of_files(false);
     disk.crash(&mut Rng::new(1));
     assert_eq!(zxids(&mut reader(&disk, 1)).unwrap(), [1, 2, 3, 4, 5]);
-    let names: Vec<String> =
-        disk.list(Path::new(DIR)).unwrap().into_iter().map(|entry| entry.name).collect();
-    assert_eq!(names, ["log.1", "log.4"]);
+    assert_eq!(names(&disk), ["log.1", "log.4"]);
 }
 
 #[test]
