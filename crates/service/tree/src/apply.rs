@@ -51,20 +51,10 @@ impl Tree {
         on_change: &mut impl FnMut(Change<'_>),
     ) -> Applied {
         let foreseen = &mut foreseen;
-        let results = match &record.txn {
-            Txn::Multi(multi) => {
-                Results::Multi(self.multi(&record.header, multi, foreseen, on_change))
-            }
-            Txn::Create(_)
-            | Txn::Delete { .. }
-            | Txn::SetData { .. }
-            | Txn::SetAcl { .. }
-            | Txn::Check { .. }
-            | Txn::CreateSession { .. }
-            | Txn::CloseSession { .. }
-            | Txn::Error(_) => {
-                Results::One(self.one(&record.header, &record.txn, foreseen, on_change))
-            }
+        let results = if let Txn::Multi(multi) = &record.txn {
+            Results::Multi(self.multi(&record.header, multi, foreseen, on_change))
+        } else {
+            Results::One(self.one(&record.header, &record.txn, foreseen, on_change))
         };
         let zxid = Zxid(record.header.zxid);
         self.last_zxid = self.last_zxid.max(zxid);
@@ -439,13 +429,8 @@ fn failed_multi(multi: &MultiTxn<'_>) -> Vec<OpResult> {
 
 fn owner_of(header: &TxnHeader, create: &CreateTxn<'_>) -> i64 {
     match create.kind {
-        CreateKind::Create | CreateKind::Create2 => {
-            if create.ephemeral {
-                header.client_id
-            } else {
-                0
-            }
-        }
+        CreateKind::Create | CreateKind::Create2 if create.ephemeral => header.client_id,
+        CreateKind::Create | CreateKind::Create2 => 0,
         CreateKind::Container => CONTAINER_OWNER,
         CreateKind::Ttl(ttl_ms) => OwnerRules::ttl_owner(ttl_ms),
     }

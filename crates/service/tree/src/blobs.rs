@@ -68,18 +68,10 @@ impl Blobs {
 
     /// Stores a blob, and returns its handle.
     pub(crate) fn insert(&mut self, name: &[u8], owner: i64, data: Option<&[u8]>) -> u32 {
-        let size = head_size(name, owner) + tail_size(data);
-        if size > SMALL_MAX {
-            let mut bytes = vec![0; size].into_boxed_slice();
-            let at = write_head(&mut bytes, name, owner);
-            write_tail(&mut bytes[at..], data);
-            return self.insert_large(bytes);
-        }
-        let place = self.take_slot(class_of(size));
-        let slot = self.slot_mut(place);
-        let at = write_head(slot, name, owner);
-        write_tail(&mut slot[at..], data);
-        place
+        self.store(head_size(name, owner) + tail_size(data), |out| {
+            let at = write_head(out, name, owner);
+            write_tail(&mut out[at..], data);
+        })
     }
 
     /// The name of the blob at `place`.
@@ -136,19 +128,24 @@ impl Blobs {
 
     /// Reallocates a blob to hold `size` bytes, keeping its first `head` bytes.
     fn move_to_fit(&mut self, place: u32, head: usize, size: usize, data: Option<&[u8]>) -> u32 {
-        let mut head_bytes = Vec::with_capacity(head);
-        head_bytes.extend_from_slice(&self.slot(place)[..head]);
+        let head_bytes = self.slot(place)[..head].to_vec();
         self.remove(place);
+        self.store(size, |out| {
+            out[..head].copy_from_slice(&head_bytes);
+            write_tail(&mut out[head..], data);
+        })
+    }
+
+    /// Allocates a blob of `size` bytes, lets `write` fill it, and returns its handle.
+    #[inline]
+    fn store(&mut self, size: usize, write: impl Fn(&mut [u8])) -> u32 {
         if size > SMALL_MAX {
             let mut bytes = vec![0; size].into_boxed_slice();
-            bytes[..head].copy_from_slice(&head_bytes);
-            write_tail(&mut bytes[head..], data);
+            write(&mut bytes);
             return self.insert_large(bytes);
         }
         let place = self.take_slot(class_of(size));
-        let slot = self.slot_mut(place);
-        slot[..head].copy_from_slice(&head_bytes);
-        write_tail(&mut slot[head..], data);
+        write(self.slot_mut(place));
         place
     }
 

@@ -10,6 +10,7 @@
 //! The data that servers maintain themselves is left unchanged: the ensemble's membership, and
 //! quota usage.
 
+use crate::quota::{LIMITS_NAME, QUOTA_ROOT, STATS_NAME};
 use crate::reconcile::removals::is_above;
 use crate::reconcile::{Fate, InTheWay, Present, Removals, Step, Steps, Wanted, difference};
 use crate::{NodeIndex, Tree, Walk};
@@ -296,9 +297,6 @@ fn is_quota(path: &str) -> bool {
     path.strip_prefix(QUOTA_ROOT).is_some_and(|rest| rest.starts_with('/'))
 }
 
-const QUOTA_ROOT: &str = "/zookeeper/quota";
-const LIMITS_NAME: &str = "zookeeper_limits";
-const STATS_NAME: &str = "zookeeper_stats";
 /// The name of the temporary child that is used to raise a sequence counter. The child exists only
 /// within a transaction.
 const COUNTED_NAME: &str = "quorate-restore";

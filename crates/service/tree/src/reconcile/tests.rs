@@ -3,7 +3,7 @@
 use crate::reconcile::{Next, Plan, Step, batch_len};
 use crate::{Config, Tree};
 use base::{Rng, SessionId};
-use jute::{Encode, Reader, put_int};
+use jute::{Reader, Writer};
 use std::collections::BTreeMap;
 use wire::{
     Acl, Acls, CreateKind, CreateTxn, Id, OwnerKind, OwnerRules, Txn, TxnHeader, TxnRecord,
@@ -30,8 +30,7 @@ fn take(tree: &mut Tree, step: &Step) {
     let node = tree.find(step.path());
     let list = |acl: &[Acl]| {
         let mut bytes = Vec::new();
-        put_int(&mut bytes, acl.len() as i32);
-        acl.iter().for_each(|entry| entry.encode(&mut bytes));
+        Writer::new(&mut bytes).vector(acl);
         bytes
     };
     match step {
@@ -106,12 +105,8 @@ fn change(rng: &mut Rng, tree: &mut Tree, steps: u64) {
 }
 
 fn limit(tree: &mut Tree, path: &str, limits: &str) {
-    let top = format!("/zookeeper/quota{path}");
-    let (acl, kind) = (Acl::open(), OwnerKind::Persistent);
-    let names = [String::new(), "/zookeeper_limits".to_owned(), "/zookeeper_stats".to_owned()];
-    for name in names {
-        let (path, data) = (format!("{top}{name}"), Some(limits.to_owned().into()));
-        take(tree, &Step::Create { path, data, acl: acl.clone(), kind });
+    for name in ["", "/zookeeper_limits", "/zookeeper_stats"] {
+        take(tree, &create(&format!("/zookeeper/quota{path}{name}"), limits));
     }
 }
 
@@ -207,16 +202,18 @@ fn expected_quota(wanted: &Tree, live: &Tree) -> Option<crate::Quota> {
     Some(quota)
 }
 
+fn create(path: &str, data: &str) -> Step {
+    let (path, data) = (path.to_owned(), Some(data.to_owned().into()));
+    Step::Create { path, data, acl: Acl::open(), kind: OwnerKind::Persistent }
+}
+
+fn delete(path: &str) -> Step {
+    Step::Delete { path: path.to_owned(), version: -1 }
+}
+
 #[test]
 fn rejected_step_is_retried_only_if_still_needed() {
     let (mut wanted, mut live) = (tree(), tree());
-    let create = |path: &str, data: &'static str| Step::Create {
-        path: path.to_owned(),
-        data: Some(data.into()),
-        acl: Acl::open(),
-        kind: OwnerKind::Persistent,
-    };
-    let delete = |path: &str| Step::Delete { path: path.to_owned(), version: -1 };
     take(&mut wanted, &create("/a", "1"));
     let plan = Plan::new(&wanted, &live);
     assert_eq!(plan.again(&live, &create("/a", "1")), [create("/a", "1")]);
@@ -230,15 +227,9 @@ fn rejected_step_is_retried_only_if_still_needed() {
 
 #[test]
 fn a_batch_ends_at_its_limits_and_never_within_a_pair() {
-    let create = |path: &str| Step::Create {
-        path: path.to_owned(),
-        data: Some(vec![0; 1000].into()),
-        acl: Acl::open(),
-        kind: OwnerKind::Persistent,
-    };
-    let delete = |path: &str| Step::Delete { path: path.to_owned(), version: -1 };
+    let data = "\0".repeat(1000);
     let list = Step::SetAcl { path: "/a".to_owned(), acl: Acl::open(), version: -1 };
-    let steps = [create("/a"), create("/b"), delete("/b"), list.clone()];
+    let steps = [create("/a", &data), create("/b", &data), delete("/b"), list.clone()];
     assert_eq!(batch_len(&steps, 10, 100), 1, "one step always fits");
     assert_eq!(batch_len(&steps, 10, 1500), 1);
     assert_eq!(batch_len(&steps, 2, 1 << 20), 3, "the pair stays together");

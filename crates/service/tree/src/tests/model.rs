@@ -73,10 +73,9 @@ impl Op {
     /// Passes the transaction to the callback `then`. The transaction borrows from buffers that
     /// live only for that call.
     fn with_txn(&self, then: &mut dyn FnMut(Txn<'_>)) {
-        let acls = |acl: &List| acl.bytes();
         match self {
             Op::Create { kind, path, data, acl, parent_cversion } => {
-                let bytes = acls(acl);
+                let bytes = acl.bytes();
                 let kind_of = match kind {
                     Kind::Plain | Kind::Ephemeral => CreateKind::Create,
                     Kind::Create2 => CreateKind::Create2,
@@ -100,7 +99,7 @@ impl Op {
                 reconfig: false,
             }),
             Op::SetAcl { path, acl, version } => {
-                let bytes = acls(acl);
+                let bytes = acl.bytes();
                 let acl = Acls::decode(&mut Reader::new(&bytes)).unwrap().unwrap();
                 then(Txn::SetAcl { path: path.into(), acl, version: *version })
             }

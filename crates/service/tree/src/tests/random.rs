@@ -2,11 +2,12 @@
 //! while a history runs.
 
 use super::model::{Kind, List, Model, Op, digest, dump, record};
+use super::{create_as, create_at};
 use crate::{Change, Config, NodeIndex, Tree, TreeBuilder, Walk, digest_of};
 use base::SessionId;
 use proptest::prelude::*;
 use std::collections::BTreeSet;
-use wire::{EventType, NodeRecord, OwnerRules, Stat, TxnDigest, TxnRecord};
+use wire::{NodeRecord, OwnerRules, Stat, TxnDigest, TxnRecord};
 
 const RULES: OwnerRules = OwnerRules { extended_types: true, emulate_353_ttl: false };
 const CONFIG: Config = Config { digest: true, owners: RULES };
@@ -114,9 +115,7 @@ fn step(tree: &mut Tree, model: &mut Model, bytes: &[u8]) -> Result<(), TestCase
     });
     let errs: Vec<i32> = applied.results.ops().iter().map(|result| result.err).collect();
     prop_assert_eq!(errs, model.apply(&record));
-    let expected: Vec<(EventType, String, Option<Vec<wire::Acl>>)> =
-        model.changes.drain(..).collect();
-    prop_assert_eq!(changes, expected);
+    prop_assert_eq!(changes, std::mem::take(&mut model.changes));
     Ok(())
 }
 
@@ -235,15 +234,8 @@ struct Live {
 impl Live {
     fn new() -> Live {
         let mut live = Live { tree: Tree::new(CONFIG), log: Vec::new() };
-        let quota = |path: &str| Op::Create {
-            kind: Kind::Plain,
-            path: format!("/zookeeper/quota{path}"),
-            data: Some(Vec::new()),
-            acl: List::Open,
-            parent_cversion: -1,
-        };
         for path in ["/a", "/a/zookeeper_limits", "/a/zookeeper_stats"] {
-            live.apply(1, &quota(path));
+            live.apply(1, &create_at(&format!("/zookeeper/quota{path}"), -1));
         }
         live
     }
@@ -305,8 +297,7 @@ fn replay(live: &Live, builder: TreeBuilder, from: i64, seen: (base::Zxid, u64))
 #[test]
 fn a_replay_updates_the_parent_of_a_node_that_ended_with_an_unlisted_session() {
     let mut live = Live::new();
-    let (kind, path, acl) = (Kind::Ephemeral, "/e".to_owned(), List::Open);
-    live.apply(1, &Op::Create { kind, path, data: None, acl, parent_cversion: -1 });
+    live.apply(1, &create_as(Kind::Ephemeral, "/e", None));
     let mut walk = live.tree.begin_walk();
     let mut builder = TreeBuilder::new(CONFIG);
     walk.acls.iter().for_each(|(id, list)| builder.acl(*id, list.to_vec()));
