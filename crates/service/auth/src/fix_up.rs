@@ -112,7 +112,7 @@ impl Config {
 
 #[cfg(test)]
 mod tests {
-    use jute::{Reader, Writer, put_int};
+    use jute::{Reader, Writer};
     use wire::{Acl, Acls, Id, perms};
 
     use super::{Fixed, InvalidAcl};
@@ -137,10 +137,7 @@ mod tests {
         assert_eq!(config.fix_up(None, &[]), Err(InvalidAcl::Refused));
         assert_eq!(fix(&config, &[], &[]), None);
         let mut bytes = Vec::new();
-        put_int(&mut bytes, 1);
-        put_int(&mut bytes, perms::ALL);
-        put_int(&mut bytes, -1);
-        put_int(&mut bytes, -1);
+        Writer::new(&mut bytes).int(1).int(perms::ALL).buffer(None).buffer(None);
         let acls = Acls::decode(&mut Reader::new(&bytes)).unwrap();
         assert_eq!(config.fix_up(acls, &[]), Err(InvalidAcl::Refused));
     }
@@ -164,10 +161,7 @@ mod tests {
     #[test]
     fn a_null_id_is_an_empty_one() {
         let mut bytes = Vec::new();
-        put_int(&mut bytes, 1);
-        put_int(&mut bytes, perms::ALL);
-        jute::put_string(&mut bytes, "auth");
-        put_int(&mut bytes, -1);
+        Writer::new(&mut bytes).int(1).int(perms::ALL).string("auth").buffer(None);
         let acls = Acls::decode(&mut Reader::new(&bytes)).unwrap();
         let ids = [Id::new("digest", "u:h")];
         let fixed = Config::default().fix_up(acls, &ids).unwrap();

@@ -41,7 +41,8 @@ struct Captured {
 }
 
 impl Captured {
-    fn session(&self, id: SessionId, used: ConnectionSession) -> Option<ConnectionSession> {
+    /// The connection of a session, with the statistics that `crst` leaves if it was sent.
+    fn connection(&self, port: u16, packets: (u64, u64), used: ConnectionSession) -> Connection {
         let unused = ConnectionSession {
             last_operation: "NA",
             last_cxid: -1,
@@ -51,25 +52,9 @@ impl Captured {
             latency: Summary::default(),
             ..used.clone()
         };
-        Some(ConnectionSession { id, ..if self.is_reset { unused } else { used } })
-    }
-
-    fn with_session(
-        &self,
-        port: u16,
-        packets: (u64, u64),
-        session: Option<ConnectionSession>,
-    ) -> Connection {
         let (received, sent) = if self.is_reset { (0, 0) } else { packets };
-        Connection {
-            remote: local(port),
-            is_at_secure_port: false,
-            interest: Interest::Read,
-            queued: 0,
-            received,
-            sent,
-            session,
-        }
+        let session = Some(if self.is_reset { unused } else { used });
+        Connection { interest: Interest::Read, received, sent, session, ..asking(port) }
     }
 }
 
@@ -143,8 +128,8 @@ impl Source for Captured {
             latency: summary(&[0, 0, 0, 7]),
         };
         vec![
-            self.with_session(35704, (3, 3), self.session(TWO, reader)),
-            self.with_session(35698, (28, 29), self.session(ONE, writer)),
+            self.connection(35704, (3, 3), reader),
+            self.connection(35698, (28, 29), writer),
             asking(if self.is_reset { 41812 } else { 41670 }),
         ]
     }
