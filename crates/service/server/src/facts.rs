@@ -39,7 +39,6 @@ pub(crate) fn answer(service: &Arc<Service>, word: Word, argument: &[u8]) -> Str
 
 /// A view of a running server's state. The role is captured when the view is created; everything
 /// else is looked up on demand.
-#[allow(missing_debug_implementations)]
 pub struct Facts {
     service: Arc<Service>,
     standing: Option<Arc<Standing>>,

@@ -26,11 +26,6 @@ impl Failure {
         self.0.reason.get().map(String::as_str)
     }
 
-    /// Whether the member has failed.
-    pub(crate) fn has_come(&self) -> bool {
-        self.0.reason.get().is_some()
-    }
-
     /// Waits until the server must be stopped, and returns the reason. Works in any async runtime.
     pub async fn wait(&self) -> String {
         let has_come = self.0.has_come.notified();

@@ -16,7 +16,6 @@ use wire::Id;
 
 /// Access to a running server.
 #[derive(Clone)]
-#[allow(missing_debug_implementations)]
 pub struct Handle(Weak<Service>);
 
 /// Whether a server serves clients.

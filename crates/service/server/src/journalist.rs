@@ -37,7 +37,6 @@ impl Journalist {
     }
 }
 
-/// Starts the thread.
 pub(crate) fn start(service: &Arc<Service>) -> io::Result<JoinHandle<()>> {
     let for_thread = Arc::clone(service);
     let thread = std::thread::Builder::new().name("journalist".to_owned()).spawn(move || {

@@ -10,7 +10,7 @@ use node::EngineKind;
 use node::migration::{EngineDirs, MigrateError, Migration, Moved, Standing, Survivor};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use storage::{DirLock, Dirs, Disk, LockError, StdDisk};
+use storage::{DirLock, Dirs, LockError, StdDisk};
 
 /// Why the data was not migrated.
 #[derive(Debug, thiserror::Error)]
@@ -56,7 +56,6 @@ impl MigrationError {
 
 /// A stopped server. It cannot be started while this value exists, because its directories are
 /// locked.
-#[allow(missing_debug_implementations)]
 pub struct Stopped {
     migration: Migration,
     engine: EngineKind,
@@ -71,7 +70,7 @@ impl Stopped {
     pub fn take(mut config: Config) -> Result<Stopped, MigrationError> {
         let locks = engine::take_dirs(&mut config, false)?;
         let engine = config.ensemble.as_ref().map_or(EngineKind::Zab, |it| it.engine.kind);
-        let migration = migration(&StdDisk, config)?;
+        let migration = migration(config)?;
         Ok(Stopped { migration, engine, _locks: locks })
     }
 
@@ -137,13 +136,13 @@ impl Stopped {
     }
 }
 
-fn migration<D: Disk>(disk: &D, config: Config) -> Result<Migration, MigrationError> {
+fn migration(config: Config) -> Result<Migration, MigrationError> {
     let mut settings = Settings::new(config, String::new());
     let (dirs, data_dir) = (engine::all_dirs(&settings), settings.config.storage.data_dir.clone());
     let has_reconfig = settings.config.features.reconfig;
     let Some(ensemble) = &mut settings.config.ensemble else { return Err(MigrationError::Alone) };
     if has_reconfig {
-        let adopted = crate::configuration::adopt(disk, &data_dir, ensemble);
+        let adopted = crate::configuration::adopt(&StdDisk, &data_dir, ensemble);
         adopted.map_err(|error| MigrationError::Configuration(Box::new(error)))?;
     }
     let (me, initial) = (ensemble.me, ensemble.committed.clone());

@@ -83,29 +83,20 @@ pub(crate) fn recover<D: Disk>(disk: &D, settings: &Settings) -> Result<Found<D>
         let took = RecoveryTimes { snapshot: loaded - started, replay: loaded.elapsed() };
         return Ok(found_slots(ensemble.engine.kind, found, took));
     }
-    let mut log = Log::default();
-    let (tree, restored, durable) = if let Some(recent) = settings.recent() {
-        log.registers = zab_registers(disk, &dirs)?;
+    let (tree, restored, start) = if let Some(recent) = settings.recent() {
+        let log = Log { registers: zab_registers(disk, &dirs)?, ..Log::default() };
         let found = recover_member(disk, &dirs, options, tree, snapshot, recent, told)?;
-        (found.tree, found.restored, Some(found.durable))
+        let Durable { accepted: accepted_epoch, current: current_epoch, recent, is_lost, .. } =
+            found.durable;
+        let start = Start { replayed: false, accepted_epoch, current_epoch, recent, is_lost, log };
+        (found.tree, found.restored, start)
     } else {
         let found = recover_telling(disk, &dirs, options, tree, snapshot, told)?;
-        (found.tree, found.restored, None)
+        (found.tree, found.restored, Start::default())
     };
     let took = RecoveryTimes { snapshot: loaded - started, replay: loaded.elapsed() };
     report(&tree, &restored, &took);
-    let replayed = restored.replayed > 0;
-    let start = match durable {
-        None => Start { replayed, ..Start::default() },
-        Some(Durable { accepted, current, recent, is_lost, .. }) => Start {
-            replayed,
-            accepted_epoch: accepted,
-            current_epoch: current,
-            recent,
-            is_lost,
-            log,
-        },
-    };
+    let start = Start { replayed: restored.replayed > 0, ..start };
     if start.is_lost {
         tracing::warn!("{UNKNOWN_STATE}");
     }

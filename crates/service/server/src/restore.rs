@@ -80,7 +80,8 @@ pub(crate) fn restore(
 ) -> Result<Zxid, RestoreError> {
     let settings = &service.settings;
     let started = Instant::now();
-    let folder = StagingDir::make(&settings.config.storage.data_dir).map_err(|error| {
+    let data_dir = &settings.config.storage.data_dir;
+    let folder = StagingDir::named(data_dir, STAGING_DIR).map_err(|error| {
         let is_busy = error.kind() == io::ErrorKind::AlreadyExists;
         if is_busy { RestoreError::Busy } else { error.into() }
     })?;
@@ -147,12 +148,7 @@ pub(crate) fn forget(data_dir: &Path) {
 pub(crate) struct StagingDir(PathBuf);
 
 impl StagingDir {
-    /// Fails if another restore is in progress.
-    fn make(data_dir: &Path) -> io::Result<StagingDir> {
-        StagingDir::named(data_dir, STAGING_DIR)
-    }
-
-    /// Creates the directory `name` in the data directory.
+    /// Creates the directory `name` in the data directory. Fails if it already exists.
     pub(crate) fn named(data_dir: &Path, name: &str) -> io::Result<StagingDir> {
         let path = data_dir.join(name);
         fs::create_dir(&path)?;

@@ -16,7 +16,7 @@ pub use error::StartError;
 
 use crate::clock::Clock;
 use crate::configuration;
-use crate::connection::{Handshakes, HandshakesError};
+use crate::connection::Handshakes;
 use crate::counters::millis;
 use crate::driver::{Deadline, Driver, Parts};
 use crate::engine;
@@ -66,7 +66,6 @@ pub struct Options {
 }
 
 /// A running server.
-#[allow(missing_debug_implementations)]
 pub struct Server {
     service: Arc<Service>,
     address: SocketAddr,
@@ -191,14 +190,13 @@ impl Server {
         service.look(Driver::close);
         drop(purge);
         drop(locks);
-        if !service.failure.has_come() {
+        if service.failure.reason().is_none() {
             tracing::info!("Exiting normally");
         }
     }
 }
 
 /// A server that has loaded its data, but is not serving yet.
-#[allow(missing_debug_implementations)]
 pub struct Recovered<D> {
     disk: D,
     service: Arc<Service>,
@@ -236,12 +234,11 @@ impl<D: Disk + Send + Sync + 'static> Recovered<D> {
     /// If a thread cannot be spawned.
     pub fn serve(self) -> Result<Server, StartError> {
         let Recovered { disk, service, address, runtimes, locks } = self;
-        let purge = start_purge(disk, &service).map_err(StartError::System)?;
+        let purge = purge::start(disk, &service.settings).map_err(StartError::System)?;
         let journalist = journalist::start(&service).map_err(StartError::System)?;
         let runtimes: Vec<Arc<Runtime>> = runtimes.into_iter().map(Arc::new).collect();
         let relief = relief::start(&service, &runtimes).map_err(StartError::System)?;
-        let workers = threads::start(&service, &runtimes);
-        let workers = workers.map_err(StartError::System)?;
+        let workers = threads::start(&service, &runtimes).map_err(StartError::System)?;
         let oracle = oracle::start(&service).map_err(StartError::System)?;
         let message = if service.settings.config.ensemble.is_some() {
             "listening; clients are served while there is a leader"
@@ -284,7 +281,8 @@ impl Endpoints {
         if let Some(secure) = &mut settings.config.tls.listen {
             ports.push(listen(secure)?.0);
         }
-        let handshakes = handshakes(&settings.config, &ports)?;
+        let has_tls = ports.iter().any(|port| port.speaks != Speaks::Plain);
+        let handshakes = has_tls.then(|| Handshakes::start(&settings.config)).transpose()?;
         Ok(Endpoints { address, ports, handshakes, peers: settings.peers()? })
     }
 }
@@ -302,18 +300,6 @@ fn listen(listen: &mut Listen) -> Result<(Port, SocketAddr), StartError> {
     tracing::info!("binding to port {}{what}", listener::shown(address));
     listen.port = address.port();
     Ok((Port::new(listen.speaks, listener), address))
-}
-
-/// Sets up client handshakes, if any port uses TLS.
-fn handshakes(config: &Config, ports: &[Port]) -> Result<Option<Handshakes>, StartError> {
-    if ports.iter().all(|port| port.speaks == Speaks::Plain) {
-        return Ok(None);
-    }
-    let handshakes = Handshakes::start(config).map_err(|error| match error {
-        HandshakesError::Tls(error) => StartError::Tls(error),
-        HandshakesError::System(error) => StartError::System(error),
-    });
-    handshakes.map(Some)
 }
 
 fn assemble<D>(
@@ -337,7 +323,7 @@ where
     let Found { tree, slots, restored, start, took } = found;
     let hub = Arc::new(Hub::new(tree));
     let snapshots = if settings.keeps_nothing() {
-        Snapshots::none()
+        Snapshots::default()
     } else {
         Snapshots::new(disk.clone(), dirs.snapshots(), settings.snapshot())
     };
@@ -400,21 +386,16 @@ where
     Ok(service)
 }
 
-/// A service without the threads that serve it.
+/// A service on a simulated disk, without the threads that serve it.
 #[cfg(test)]
-pub(crate) fn assemble_for_tests<D>(
-    disk: &D,
-    config: Config,
-    runtimes: &[Runtime],
-) -> Result<Arc<Service>, StartError>
-where
-    D: Disk + Send + Sync + 'static,
-{
-    let mut settings = Settings::new(config, String::new());
-    let found = recovered::recover(disk, &settings)?;
-    let entrances = Endpoints::open(&mut settings)?;
+pub(crate) fn assemble_for_tests(runtimes: &[Runtime]) -> Arc<Service> {
+    let (disk, dir) = (storage::simulated::SimulatedDisk::default(), std::path::Path::new("/data"));
+    disk.create_dir_all(dir).unwrap();
+    let mut settings = Settings::new(crate::tests::config(dir, &[]), String::new());
+    let found = recovered::recover(&disk, &settings).unwrap();
+    let entrances = Endpoints::open(&mut settings).unwrap();
     let places = runtimes.iter().map(place).collect();
-    assemble(disk, settings, Clock::start(), found, places, entrances)
+    assemble(&disk, settings, Clock::start(), found, places, entrances).unwrap()
 }
 
 fn count_start(metrics: &mut Metrics, took: &RecoveryTimes, replayed: u64) {
@@ -442,18 +423,6 @@ fn worker_count(asked: usize) -> usize {
     // to share a processor, the worker and all of its connections would wait for whole scheduler
     // time slices.
     std::thread::available_parallelism().map_or(1, |processors| (processors.get() - 1).max(1))
-}
-
-fn start_purge<D>(disk: D, service: &Service) -> io::Result<Option<Periodic>>
-where
-    D: Disk + Send + 'static,
-{
-    let storage = &service.settings.config.storage;
-    let retain = storage.purge_keep_snapshots as usize;
-    storage
-        .purge_interval
-        .map(|interval| purge::start(disk, service.settings.dirs(), retain, interval))
-        .transpose()
 }
 
 const UNSYNCED_NAMES: &str = "this file system cannot sync directories: a power failure may lose \

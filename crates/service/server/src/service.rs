@@ -23,8 +23,10 @@ use crate::snapshots::Snapshots;
 use crate::standing::Standing;
 use crate::sync::{StopOnPanic, lock, must};
 use crate::wakes::Wakes;
+use base::{ConnectionId, SessionId, Time};
 use config::Speaks;
 use four_letter_words::Mode;
+use keeper::{Ask, Ids, Origin, Submissions};
 use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, TryLockError};
@@ -121,9 +123,26 @@ impl Drop for Seat {
 }
 
 impl Service {
-    /// Whether the server is being stopped.
     pub(crate) fn is_stopping(&self) -> bool {
         self.stopping.load(Ordering::Relaxed)
+    }
+
+    /// Tells the member that the connection `id` has closed, if it had a session.
+    pub(crate) fn detach(
+        &self,
+        worker: &Worker,
+        id: ConnectionId,
+        session: SessionId,
+        heard: Time,
+    ) {
+        if session != SessionId::NONE && !self.is_stopping() {
+            let (mut submissions, ids) = (Submissions::default(), Ids::default());
+            let arrived = self.clock.now();
+            let origin = Origin { connection: id, session, xid: 0, ids: &ids, arrived };
+            submissions.ask(origin, Ask::Detach { last_heard: heard });
+            self.inbox.submit(&mut submissions);
+            worker.kick.notify_one();
+        }
     }
 
     /// Drives the member for one round, unless another thread is already driving. Returns whether
@@ -254,10 +273,6 @@ impl Service {
                  server"
             ),
         }
-    }
-
-    pub(crate) fn handshakes_under_way(&self) -> usize {
-        self.handshakes.as_ref().map_or(0, Handshakes::under_way)
     }
 
     /// The sum of all threads' counters. Each thread's lock is held only while its counters are

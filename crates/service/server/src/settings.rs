@@ -151,23 +151,19 @@ impl Settings {
     /// # Errors
     /// If the certificates or the Kerberos keys for connections between servers cannot be used.
     pub(crate) fn peers(&self) -> Result<PeerSettings, StartError> {
-        let tls = certificates::between_servers(&self.config)?;
-        let members = self.config.logins.members.as_ref();
-        Ok(match &self.config.ensemble {
-            Some(ensemble) => PeerSettings {
-                connect_timeout: ensemble.times.election_connect,
-                tcp_keepalive: ensemble.tcp_keepalive,
-                tls,
-                logins: members.map(|members| peer_logins(members, ensemble)).transpose()?,
-                udp: udp::options(ensemble)?,
-            },
-            None => PeerSettings {
+        let Some(ensemble) = &self.config.ensemble else {
+            return Ok(PeerSettings {
                 connect_timeout: CONNECT_TIMEOUT,
-                tcp_keepalive: false,
-                tls,
-                logins: None,
-                udp: None,
-            },
+                ..PeerSettings::default()
+            });
+        };
+        let members = self.config.logins.members.as_ref();
+        Ok(PeerSettings {
+            connect_timeout: ensemble.times.election_connect,
+            tcp_keepalive: ensemble.tcp_keepalive,
+            tls: certificates::between_servers(&self.config)?,
+            logins: members.map(|members| peer_logins(members, ensemble)).transpose()?,
+            udp: udp::options(ensemble)?,
         })
     }
 

@@ -53,13 +53,9 @@ impl Standing {
 
     /// The same status after the member has stopped serving.
     pub(crate) fn without_service(&self) -> Standing {
-        let status = Status { serving: false, ..self.status.clone() };
-        Standing {
-            status,
-            relations: self.relations.clone(),
-            serving_since: None,
-            read_only_since: None,
-        }
+        let mut standing = Standing { serving_since: None, read_only_since: None, ..self.clone() };
+        standing.status.serving = false;
+        standing
     }
 
     /// ZooKeeper's name for the member's role and phase, for the `peer_state` metric.

@@ -1,7 +1,7 @@
 //! Starts whole servers on loopback, and sends them raw bytes.
 
 pub(crate) mod certificates;
-mod client;
+pub(crate) mod client;
 mod ends;
 mod ensemble;
 mod limits;
@@ -23,17 +23,30 @@ const NO_NODE: i32 = -101;
 
 /// A configuration on any free port.
 pub(crate) fn config(dir: &Path, options: &[(&str, &str)]) -> Config {
-    let dir = dir.to_str().unwrap();
-    let mut sources = Sources::new()
+    add_options(sources(dir), options).config().unwrap().config
+}
+
+/// The same for the member `id` of an ensemble. `servers` are the values of `server.1` and so on.
+fn member_config(dir: &Path, id: u64, servers: &[String], options: &[(&str, &str)]) -> Config {
+    let ticks = [("tickTime", "500"), ("initLimit", "20"), ("syncLimit", "10")];
+    let mut sources = add_options(sources(dir), &ticks).my_id(id);
+    for (number, line) in (1..).zip(servers) {
+        sources = sources.option(&format!("server.{number}"), line);
+    }
+    add_options(sources, options).config().unwrap().config
+}
+
+fn sources(dir: &Path) -> Sources {
+    Sources::new()
         .option("clientPort", "0")
         .option("clientPortAddress", "127.0.0.1")
-        .option("dataDir", dir)
+        .option("dataDir", dir.to_str().unwrap())
         .option("4lw.commands.whitelist", "*")
-        .option("preAllocSize", "64");
-    for (key, value) in options {
-        sources = sources.option(key, value);
-    }
-    sources.config().unwrap().config
+        .option("preAllocSize", "64")
+}
+
+fn add_options(sources: Sources, options: &[(&str, &str)]) -> Sources {
+    options.iter().fold(sources, |sources, (key, value)| sources.option(key, value))
 }
 
 /// Held while a test starts a child process. Until the child calls `exec`, it has copies of all our

@@ -34,9 +34,7 @@ pub(crate) fn start(
     service: &Arc<Service>,
     runtimes: &[Arc<Runtime>],
 ) -> io::Result<Vec<JoinHandle<()>>> {
-    let channels: Vec<(UnboundedSender<Handoff>, UnboundedReceiver<Handoff>)> =
-        service.workers.iter().map(|_| unbounded_channel()).collect();
-    let (to, from): (Vec<_>, Vec<_>) = channels.into_iter().unzip();
+    let (to, from): (Vec<_>, Vec<_>) = service.workers.iter().map(|_| unbounded_channel()).unzip();
     let start = |(number, (runtime, dealt))| start_worker(service, number, &to, runtime, dealt);
     runtimes.iter().zip(from).enumerate().map(start).collect()
 }
@@ -169,22 +167,15 @@ async fn keep_time(service: Arc<Service>, worker: Arc<Worker>) {
 mod tests {
     use super::{keep_time, runtime};
     use crate::server;
-    use std::path::Path;
     use std::sync::Arc;
     use std::time::Duration;
-    use storage::Disk;
-    use storage::simulated::SimulatedDisk;
     use tokio::task::yield_now;
     use tokio::time::timeout;
 
     #[test]
     fn timer_fires_for_a_deadline_that_moved_earlier() {
-        let (disk, runtime) = (SimulatedDisk::default(), runtime().unwrap());
-        let dir = Path::new("/data");
-        disk.create_dir_all(dir).unwrap();
-        let config = crate::tests::config(dir, &[]);
-        let runtimes = std::slice::from_ref(&runtime);
-        let service = server::assemble_for_tests(&disk, config, runtimes).unwrap();
+        let runtime = runtime().unwrap();
+        let service = server::assemble_for_tests(std::slice::from_ref(&runtime));
         let worker = Arc::clone(&service.workers[0]);
         runtime.block_on(async {
             service.deadline.set(Some(service.clock.now() + Duration::from_hours(1)));

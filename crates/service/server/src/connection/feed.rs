@@ -1,7 +1,7 @@
 //! Splits received bytes into frames and feeds them to the connection's core, one batch per
 //! acquisition of the tree lock.
 
-use super::ConnectionTask;
+use super::{ConnectionTask, Turn};
 use crate::counters::Counters;
 use crate::hub::Hub;
 use crate::service::Service;
@@ -16,13 +16,6 @@ use std::sync::MutexGuard;
 
 thread_local! {
     static SUBMISSIONS: RefCell<Submissions> = RefCell::default();
-}
-
-/// Whether the connection continues after a batch of frames.
-pub(super) enum Fed {
-    GoOn,
-    /// The connection is closed without a reply.
-    Close,
 }
 
 /// Why a batch of frames ended.
@@ -40,7 +33,7 @@ enum BatchEnd {
 impl ConnectionTask {
     /// Feeds the connection the bytes left over from an earlier read. If there are none, feeds it
     /// the newly read bytes in `fresh`.
-    pub(super) fn feed(&mut self, fresh: &[u8]) -> Fed {
+    pub(super) fn feed(&mut self, fresh: &[u8]) -> Turn {
         let mut input = std::mem::take(&mut self.input);
         let bytes = if input.is_empty() { fresh } else { &input };
         let (consumed, cut) = SUBMISSIONS.with_borrow_mut(|to| {
@@ -58,9 +51,9 @@ impl ConnectionTask {
             BatchEnd::Incomplete(needed) => self.needed = needed,
             BatchEnd::Paused => self.has_backlog = !self.input.is_empty(),
             BatchEnd::Word(word, argument) => self.answer(word, argument),
-            BatchEnd::Refused => return Fed::Close,
+            BatchEnd::Refused => return Turn::End,
         }
-        Fed::GoOn
+        Turn::Again
     }
 
     fn cut(&mut self, bytes: &[u8], submissions: &mut Submissions) -> (usize, BatchEnd) {

@@ -11,6 +11,7 @@
 use super::ConnectionTask;
 use super::stream::Stream;
 use crate::listener::LogLimiter;
+use crate::server::StartError;
 use crate::service::{Seat, Service};
 use crate::sync::lock;
 use base::boxed;
@@ -37,25 +38,17 @@ pub(crate) struct Handshakes {
     log: Mutex<LogLimiter>,
 }
 
-/// Why handshake handling could not be started.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum HandshakesError {
-    #[error(transparent)]
-    Tls(#[from] tls::Error),
-    #[error(transparent)]
-    System(#[from] io::Error),
-}
-
 impl Handshakes {
     /// Loads the certificates for client connections, and starts the handshake threads.
-    pub(crate) fn start(config: &Config) -> Result<Handshakes, HandshakesError> {
+    pub(crate) fn start(config: &Config) -> Result<Handshakes, StartError> {
         let tls = tls::Server::open(config.tls.clients.options.clone())?;
         let threads = std::thread::available_parallelism().map_or(1, |count| count.get() / 2);
         let runtime = Builder::new_multi_thread()
             .worker_threads(threads.max(1))
             .thread_name("handshakes")
             .enable_time()
-            .build()?;
+            .build()
+            .map_err(StartError::System)?;
         Ok(Handshakes {
             tls,
             runtime: Mutex::new(Some(runtime)),
@@ -94,13 +87,12 @@ impl Handshakes {
     }
 }
 
-/// A connection that counts toward the limits, but has no task yet.
+/// A connection in its handshake. It counts toward the limits, but has no task yet.
 struct PendingConnection {
     service: Arc<Service>,
     remote: SocketAddr,
     /// `None` once the connection has a task.
     seat: Option<Seat>,
-    is_in_handshake: bool,
 }
 
 impl PendingConnection {
@@ -108,11 +100,10 @@ impl PendingConnection {
         self.service.handshakes.as_ref()
     }
 
-    /// Counts a new handshake. Returns `false` if there are too many, or if connections are dropped
-    /// early because the server is not serving.
-    fn begin(&mut self) -> bool {
+    /// Counts the handshake until this value is dropped. Returns `false` if there are too many, or
+    /// if connections are dropped early because the server is not serving.
+    fn begin(&self) -> bool {
         let Some(handshakes) = &self.service.handshakes else { return false };
-        self.is_in_handshake = true;
         let counters = || lock(&self.service.limits.counters);
         if handshakes.under_way.fetch_add(1, Ordering::Relaxed) >= handshakes.max {
             counters().metrics.counters.tls_handshake_exceeded += 1;
@@ -134,7 +125,7 @@ impl PendingConnection {
 
 impl Drop for PendingConnection {
     fn drop(&mut self) {
-        if let Some(handshakes) = self.handshakes().filter(|_| self.is_in_handshake) {
+        if let Some(handshakes) = self.handshakes() {
             handshakes.under_way.fetch_sub(1, Ordering::Relaxed);
         }
         if self.seat.is_some() {
@@ -157,11 +148,7 @@ pub(crate) async fn detect(
         // A client that sends nothing is treated as plaintext. The timeout for connections without
         // a session will close it.
         Ok(Ok(false) | Err(_)) | Err(_) => {
-            let waiting =
-                PendingConnection { service, remote, seat: Some(seat), is_in_handshake: false };
-            if let Some(task) = waiting.task(Stream::Plain(stream)) {
-                task.await;
-            }
+            ConnectionTask::new(service, seat, Stream::Plain(stream), remote).await;
         }
     }
 }
@@ -175,13 +162,8 @@ pub(crate) fn begin(
     remote: SocketAddr,
     speaks: Speaks,
 ) {
-    let (service, worker) = (Arc::clone(service), Handle::current());
-    let mut waiting = PendingConnection {
-        service: Arc::clone(&service),
-        remote,
-        seat: Some(seat),
-        is_in_handshake: false,
-    };
+    let worker = Handle::current();
+    let waiting = PendingConnection { service: Arc::clone(service), remote, seat: Some(seat) };
     if waiting.begin()
         && let Some(handshakes) = &service.handshakes
     {

@@ -22,16 +22,15 @@ mod send;
 mod stream;
 mod word;
 
-pub(crate) use handshake::{Handshakes, HandshakesError, begin, detect};
+pub(crate) use handshake::{Handshakes, begin, detect};
 pub(crate) use stream::Stream;
 
 use crate::service::{Seat, Service};
 use crate::sync::lock;
 use crate::table::Entry;
 use base::SessionId;
-use feed::Fed;
 use idle::{Hold, Idle, Penalty, Stall};
-use keeper::{Ask, Connection, Frames, Ids, Origin, Submissions};
+use keeper::{Connection, Frames};
 use send::Outgoing;
 use std::future::Future;
 use std::net::SocketAddr;
@@ -163,7 +162,7 @@ impl ConnectionTask {
             return if is_done { Turn::End } else { self.wait(cx, sent_all) };
         }
         if sent_all && self.outgoing.take_resume_due() {
-            return self.feed(&[]).into();
+            return self.feed(&[]);
         }
         if !self.wants_more {
             return self.wait(cx, sent_all);
@@ -171,7 +170,7 @@ impl ConnectionTask {
         match self.hold(cx, outstanding) {
             Hold::Wait => {}
             Hold::Drop => return Turn::End,
-            Hold::Go if self.has_backlog => return self.feed(&[]).into(),
+            Hold::Go if self.has_backlog => return self.feed(&[]),
             Hold::Go => {
                 if let Poll::Ready(turn) = self.read(cx) {
                     return turn;
@@ -224,15 +223,7 @@ impl ConnectionTask {
         lock(&service.hub.watches).remove_connection(id);
         service.limits.large_done(std::mem::take(&mut self.large));
         service.limits.leave(self.remote.ip());
-        if session != SessionId::NONE && !service.is_stopping() {
-            let mut submissions = Submissions::default();
-            let ids = Ids::default();
-            let arrived = service.clock.now();
-            let origin = Origin { connection: id, session, xid: 0, ids: &ids, arrived };
-            submissions.ask(origin, Ask::Detach { last_heard });
-            service.inbox.submit(&mut submissions);
-            self.worker.kick.notify_one();
-        }
+        service.detach(&self.worker, id, session, last_heard);
     }
 
     fn note_silence(&self) {
@@ -242,15 +233,6 @@ impl ConnectionTask {
             counters.sessionless_connections_expired += 1;
         }
         tracing::debug!(remote = %self.remote, %session, "closing an idle connection");
-    }
-}
-
-impl From<Fed> for Turn {
-    fn from(fed: Fed) -> Turn {
-        match fed {
-            Fed::GoOn => Turn::Again,
-            Fed::Close => Turn::End,
-        }
     }
 }
 

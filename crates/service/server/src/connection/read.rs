@@ -28,14 +28,14 @@ impl ConnectionTask {
             return Turn::Again;
         }
         if self.input.is_empty() {
-            return self.feed(bytes).into();
+            return self.feed(bytes);
         }
         // The buffer grows by the bytes received, never by a length that the client claims.
         self.input.extend_from_slice(bytes);
         if self.input.len() < self.needed {
             return Turn::Again;
         }
-        self.feed(&[]).into()
+        self.feed(&[])
     }
 }
 

@@ -7,26 +7,24 @@
 //!   reader writes and another reads, because such a line makes two cores contend.
 //! - `scale`: measures the read throughput of a single reader, and then of one reader per core.
 
-use super::{ConnectionTask, Stream, feed::Fed};
+use super::{ConnectionTask, Stream, Turn};
 use crate::server;
 use crate::service::{Seat, Service};
+use crate::tests::client::{create, get};
 use crate::threads;
 use jute::Encode;
-use std::borrow::Cow;
 use std::future::Future;
 use std::io::{self, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
-use std::path::Path;
 use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Barrier};
 use std::time::{Duration, Instant};
-use storage::Disk;
-use storage::simulated::SimulatedDisk;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::runtime::{Builder, Runtime};
-use wire::{Acls, ConnectRequest, CreateRequest, OpCode, PathWatchRequest, RequestHeader};
+use tokio::runtime::Runtime;
+use wire::{ConnectRequest, OpCode, RequestHeader};
 
 /// Variables that signal to the tracer. A write to the first mark signals that no reader is
 /// running. A write to any other mark signals that the corresponding reader is running.
@@ -47,7 +45,7 @@ struct Reader {
 
 impl Reader {
     fn new(service: &Arc<Service>, number: usize) -> Reader {
-        let runtime = Builder::new_current_thread().enable_io().enable_time().build().unwrap();
+        let runtime = threads::runtime().unwrap();
         let (stream, client, remote) = {
             let _guard = runtime.enter();
             sockets().unwrap()
@@ -82,7 +80,11 @@ impl Reader {
     fn exchange(&mut self, requests: &[u8], bytes: usize) {
         let Reader { runtime, task, client, replies, .. } = self;
         runtime.block_on(async {
-            let mut work = pin!(converse(client, requests, bytes, replies));
+            let mut work = pin!(async {
+                client.write_all(requests).await?;
+                replies.resize(bytes, 0);
+                client.read_exact(replies).await
+            });
             std::future::poll_fn(|cx| {
                 let ended = Pin::new(&mut *task).poll(cx).is_ready();
                 assert!(!ended, "the connection stays open");
@@ -115,41 +117,13 @@ impl Reader {
     }
 
     fn feed(&mut self, frames: &[u8]) {
-        assert!(matches!(self.task.feed(frames), Fed::GoOn));
+        assert!(matches!(self.task.feed(frames), Turn::Again));
     }
 
     fn take(&mut self) -> usize {
         self.task.entry.lock().connection.take_output(&mut self.replies);
         self.replies.len()
     }
-}
-
-async fn converse(
-    client: &TcpStream,
-    mut requests: &[u8],
-    bytes: usize,
-    replies: &mut Vec<u8>,
-) -> io::Result<()> {
-    while !requests.is_empty() {
-        client.writable().await?;
-        match client.try_write(requests) {
-            Ok(count) => requests = &requests[count..],
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-            Err(error) => return Err(error),
-        }
-    }
-    let mut filled = 0;
-    replies.resize(bytes, 0);
-    while filled < bytes {
-        client.readable().await?;
-        match client.try_read(&mut replies[filled..]) {
-            Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
-            Ok(count) => filled += count,
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(())
 }
 
 /// Returns the server's end of a new connection, the client's end, and the client's address.
@@ -165,23 +139,12 @@ fn sockets() -> io::Result<(TcpStream, TcpStream, SocketAddr)> {
 
 /// A service without threads, with one znode that all readers read.
 fn service(workers: usize) -> Arc<Service> {
-    let disk = SimulatedDisk::default();
-    let dir = Path::new("/data");
-    disk.create_dir_all(dir).unwrap();
-    let config = crate::tests::config(dir, &[]);
     let runtimes: Vec<Runtime> = (0..workers).map(|_| threads::runtime().unwrap()).collect();
-    let service = server::assemble_for_tests(&disk, config, &runtimes).unwrap();
-    let request = CreateRequest {
-        path: Cow::Borrowed(PATH),
-        data: Some(&[7; 100]),
-        acl: Some(Acls::OPEN),
-        flags: 0,
-        ttl_ms: -1,
-    };
+    let service = server::assemble_for_tests(&runtimes);
     let mut frame = Vec::new();
     framed(&mut frame, |out| {
         RequestHeader { xid: 1, op: OpCode::Create.number() }.encode(out);
-        request.encode(out);
+        create(PATH, &[7; 100]).encode(out);
     });
     assert!(Reader::new(&service, 0).write(&frame) > 0);
     service
@@ -189,12 +152,11 @@ fn service(workers: usize) -> Arc<Service> {
 
 /// Encodes `count` `getData` requests for the same znode.
 fn gets(count: usize) -> Vec<u8> {
-    let request = PathWatchRequest { path: Cow::Borrowed(PATH), watch: false };
     let mut out = Vec::new();
     for _ in 0..count {
         framed(&mut out, |out| {
             RequestHeader { xid: 2, op: OpCode::GetData.number() }.encode(out);
-            request.encode(out);
+            get(PATH, false).encode(out);
         });
     }
     out

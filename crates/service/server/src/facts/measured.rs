@@ -74,12 +74,13 @@ impl Facts {
         let (open, max) = environment::file_descriptors();
         let local_sessions = self.local_sessions_count();
         let [client_expiry, quorum_expiry] = self.certificate_expiries();
+        let handshakes = self.service.handshakes.as_ref().map_or(0, |it| it.under_way());
         let tree = self.service.hub.tree();
         Gauges {
             num_alive_connections: count(self.service.limits.open()),
             outstanding_requests: count(self.service.inbox.outstanding()),
             connection_drop_probability: self.service.limits.drop_probability(),
-            outstanding_tls_handshake: count(self.service.handshakes_under_way()),
+            outstanding_tls_handshake: count(handshakes),
             // The iterator knows its length, so this does not visit the sessions.
             global_sessions: count(tree.sessions().size_hint().0),
             local_sessions,

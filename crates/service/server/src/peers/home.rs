@@ -20,7 +20,7 @@ use std::time::Duration;
 use tokio::runtime::Handle;
 
 /// Settings for connections to other members.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct PeerSettings {
     /// The timeout for establishing a connection, including name resolution.
     pub(crate) connect_timeout: Duration,
@@ -121,7 +121,6 @@ impl LinkContext {
         }
     }
 
-    /// The id for the next accepted connection.
     pub(super) fn next_accepted(&self) -> LinkId {
         LinkId::accepted(self.accepted.fetch_add(1, Ordering::Relaxed))
     }

@@ -123,11 +123,8 @@ impl Accepted {
             }
             Opened::new(fresh)
         };
-        let opened = match timeout(settings.connect_timeout, opened).await {
-            Ok(opened) => opened,
-            Err(_) => Err(io::ErrorKind::TimedOut.into()),
-        };
-        match opened {
+        let opened = timeout(settings.connect_timeout, opened).await;
+        match opened.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
             Ok(opened) => {
                 task::start(
                     &home,

@@ -12,13 +12,11 @@ use super::opening::{Fresh, Transport};
 use broadcast::Channel;
 use sasl::members::{Accepting, Dialling, Hosts, Next, NoLogin};
 use sasl::{Acceptor, Credentials, Initiator};
-use std::future::poll_fn;
 use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::task::spawn_blocking;
 use tokio::time::timeout;
 use wire::quorum::opening_len;
@@ -51,18 +49,22 @@ pub(super) trait Line {
 impl Line for Transport {
     async fn read(&mut self, inbound: &mut Vec<u8>) -> io::Result<bool> {
         let mut bytes = [0; 4096];
-        let mut buffer = ReadBuf::new(&mut bytes);
-        poll_fn(|cx| Pin::new(&mut *self).poll_read(cx, &mut buffer)).await?;
-        inbound.extend_from_slice(buffer.filled());
-        Ok(!buffer.filled().is_empty())
+        let size = match self {
+            Transport::Plain(stream) => stream.read(&mut bytes).await?,
+            Transport::Tls(stream) => stream.read(&mut bytes).await?,
+        };
+        inbound.extend_from_slice(&bytes[..size]);
+        Ok(size > 0)
     }
 
-    async fn write(&mut self, mut bytes: &[u8]) -> io::Result<()> {
-        while !bytes.is_empty() {
-            let size = poll_fn(|cx| Pin::new(&mut *self).poll_write(cx, bytes)).await?;
-            bytes = &bytes[size..];
+    async fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+        match self {
+            Transport::Plain(stream) => stream.write_all(bytes).await,
+            Transport::Tls(stream) => {
+                stream.write_all(bytes).await?;
+                stream.flush().await
+            }
         }
-        poll_fn(|cx| Pin::new(&mut *self).poll_flush(cx)).await
     }
 }
 
@@ -83,15 +85,6 @@ impl PeerLogins {
             return Ok(self.own.is_some());
         }
         self.log_in(&mut fresh.stream, &mut fresh.unread, hosts).await.map(|()| false)
-    }
-
-    /// Waits for the peer to authenticate on an accepted connection.
-    ///
-    /// # Errors
-    /// If authentication is required and the peer does not authenticate, or the connection fails.
-    pub(super) async fn accepted(&self, channel: Channel, fresh: &mut Fresh) -> io::Result<()> {
-        let is_election = self.names_first == Some(channel);
-        self.accept(&mut fresh.stream, &mut fresh.unread, is_election).await
     }
 
     /// Authenticates to the peer, if this member has credentials. `hosts` are the peer's names, the
@@ -123,17 +116,14 @@ impl PeerLogins {
         Ok(())
     }
 
-    /// Waits for the peer to authenticate. With `is_election`, the peer sends its id first.
-    /// `unread` receives everything that the peer has sent apart from the authentication.
+    /// Waits for the peer to authenticate on an accepted connection. `fresh.unread` receives
+    /// everything that the peer has sent apart from the authentication.
     ///
     /// # Errors
     /// If authentication is required and the peer does not authenticate, or the connection fails.
-    async fn accept(
-        &self,
-        line: &mut impl Line,
-        unread: &mut Vec<u8>,
-        is_election: bool,
-    ) -> io::Result<()> {
+    pub(super) async fn accepted(&self, channel: Channel, fresh: &mut Fresh) -> io::Result<()> {
+        let Fresh { stream: line, unread } = fresh;
+        let is_election = self.names_first == Some(channel);
         let opening = if is_election { opening(line, unread).await? } else { Vec::new() };
         let number = self.count.fetch_add(1, Ordering::Relaxed);
         let mut login = Accepting::new(self.guests.begin(number.into()), self.required);

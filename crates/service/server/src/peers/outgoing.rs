@@ -7,12 +7,11 @@
 use super::source::Source;
 use bytes::{Buf, Bytes};
 use std::collections::VecDeque;
-use std::fmt;
 use std::io::{self, IoSlice};
 use std::time::{Duration, Instant};
 
 /// The send queue of one link, with a size limit for slow peers.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Outgoing {
     pieces: VecDeque<Piece>,
     /// Bytes in `pieces`.
@@ -32,16 +31,6 @@ enum Piece {
     /// A timestamp, used to measure how long it takes to write everything queued before this mark.
     /// A mark is never first in the queue.
     Mark(Instant),
-}
-
-impl fmt::Debug for Piece {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Piece::Bytes(bytes) => write!(f, "{} bytes", bytes.len()),
-            Piece::Source(_) => f.write_str("a source"),
-            Piece::Mark(_) => f.write_str("a mark"),
-        }
-    }
 }
 
 /// What the task has to write next.

@@ -11,7 +11,7 @@ use crate::table::Entry;
 use auth::RESTORER;
 use base::SessionId;
 use jute::{Decode, Encode, Reader};
-use keeper::{Ask, Connection, Desk, Ids, Origin, Submissions};
+use keeper::{Connection, Desk, Submissions};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::task::{Wake, Waker};
@@ -103,7 +103,6 @@ impl Session {
         if session.id == SessionId::NONE { Err(Lost) } else { Ok(session) }
     }
 
-    /// The session id.
     pub(super) fn id(&self) -> SessionId {
         self.id
     }
@@ -212,21 +211,13 @@ impl Session {
 
 impl Drop for Session {
     fn drop(&mut self) {
-        let service = &self.service;
         let (id, session, last_heard) = {
             let connection = &mut self.entry.lock().connection;
             connection.close();
             (connection.id(), connection.session(), connection.last_heard())
         };
-        service.hub.table.remove(id);
-        if session != SessionId::NONE && !service.is_stopping() {
-            let (mut submissions, ids) = (Submissions::default(), Ids::default());
-            let arrived = service.clock.now();
-            let origin = Origin { connection: id, session, xid: 0, ids: &ids, arrived };
-            submissions.ask(origin, Ask::Detach { last_heard });
-            service.inbox.submit(&mut submissions);
-            self.worker.kick.notify_one();
-        }
+        self.service.hub.table.remove(id);
+        self.service.detach(&self.worker, id, session, last_heard);
     }
 }
 

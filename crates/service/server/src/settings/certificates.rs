@@ -7,7 +7,6 @@ use std::sync::Arc;
 /// The TLS configuration for connections between members; `None` if all are plaintext.
 pub(super) fn between_servers(config: &Config) -> Result<Option<Arc<PeerTls>>, tls::Error> {
     let (connects, accepts_plain) = match config.tls.between_servers {
-        _ if config.ensemble.is_none() => return Ok(None),
         BetweenServers::Plain => return Ok(None),
         BetweenServers::PlainAcceptsBoth => (false, true),
         BetweenServers::TlsAcceptsBoth => (true, true),

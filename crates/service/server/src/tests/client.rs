@@ -52,15 +52,8 @@ impl<S: Read + Write> Client<S> {
         password: &[u8],
     ) -> Option<ConnectResponse> {
         let mut frame = Vec::new();
-        ConnectRequest {
-            protocol_version: 0,
-            last_zxid_seen: 0,
-            timeout_ms: 20_000,
-            session_id,
-            password,
-            read_only: Some(false),
-        }
-        .encode(&mut frame);
+        ConnectRequest { session_id, password, ..ConnectRequest::new_session(20_000) }
+            .encode(&mut frame);
         // Over TLS this write first waits for the server's part of the handshake, so it fails if
         // the server disconnects.
         unless_hung_up(self.try_send_frame(&frame))?;
@@ -146,9 +139,8 @@ impl<S: Read + Write> Client<S> {
     /// Waits until the server closes the connection, and returns the bytes received until then.
     pub(super) fn rest(&mut self) -> Vec<u8> {
         let mut rest = Vec::new();
-        match self.stream.read_to_end(&mut rest) {
-            Ok(_) => {}
-            Err(error) => assert_eq!(error.kind(), io::ErrorKind::ConnectionReset),
+        if let Err(error) = self.stream.read_to_end(&mut rest) {
+            assert_eq!(error.kind(), io::ErrorKind::ConnectionReset);
         }
         rest
     }
@@ -176,7 +168,7 @@ pub(super) fn word(address: SocketAddr, word: &[u8]) -> String {
     String::from_utf8(client.rest()).unwrap()
 }
 
-pub(super) fn create<'a>(path: &'a str, data: &'a [u8]) -> CreateRequest<'a> {
+pub(crate) fn create<'a>(path: &'a str, data: &'a [u8]) -> CreateRequest<'a> {
     CreateRequest {
         path: Cow::Borrowed(path),
         data: Some(data),
@@ -190,7 +182,7 @@ pub(super) fn set<'a>(path: &'a str, data: &'a [u8]) -> SetDataRequest<'a> {
     SetDataRequest { path: Cow::Borrowed(path), data: Some(data), version: -1 }
 }
 
-pub(super) fn get(path: &str, watch: bool) -> PathWatchRequest<'_> {
+pub(crate) fn get(path: &str, watch: bool) -> PathWatchRequest<'_> {
     PathWatchRequest { path: Cow::Borrowed(path), watch }
 }
 

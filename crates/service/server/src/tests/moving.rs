@@ -1,9 +1,8 @@
 //! How members find each other: over IPv6, and after all their addresses have changed.
 
 use super::client::{Client, word};
-use super::options;
+use super::member_config;
 use crate::Server;
-use config::Sources;
 use std::time::{Duration, Instant};
 use test_env::free_port;
 
@@ -20,32 +19,10 @@ impl Members {
 
     /// Starts all members on `host`, on unused ports.
     fn start(&mut self, host: &str, options: &[(&str, &str)]) {
-        let ports = [(); 2 * 3].map(|()| free_port());
-        let servers: Vec<(String, String)> = (1..)
-            .zip(ports.chunks(2))
-            .map(|(id, ports)| {
-                (format!("server.{id}"), format!("{host}:{}:{}", ports[0], ports[1]))
-            })
-            .collect();
+        let servers = [(); 3].map(|()| format!("{host}:{}:{}", free_port(), free_port()));
         for (id, dir) in (1..).zip(&self.dirs) {
-            let mut sources = Sources::new()
-                .option("clientPort", "0")
-                .option("clientPortAddress", "127.0.0.1")
-                .option("dataDir", dir.path().to_str().unwrap())
-                .option("4lw.commands.whitelist", "*")
-                .option("preAllocSize", "64")
-                .option("tickTime", "500")
-                .option("initLimit", "20")
-                .option("syncLimit", "10")
-                .my_id(id);
-            for (key, value) in &servers {
-                sources = sources.option(key, value);
-            }
-            for (key, value) in options {
-                sources = sources.option(key, value);
-            }
-            let config = sources.config().unwrap().config;
-            self.running.push(Server::start(config, self::options()).unwrap());
+            let config = member_config(dir.path(), id, &servers, options);
+            self.running.push(Server::start(config, super::options()).unwrap());
         }
     }
 

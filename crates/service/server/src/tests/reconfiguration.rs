@@ -79,32 +79,34 @@ impl Ensemble {
 
     /// Opens a session as soon as the server is serving.
     fn client(&self, id: usize) -> Client {
-        let until = Instant::now() + PATIENCE;
-        loop {
+        wait_for(&format!("a session at server {id}"), || {
             let mut client = Client::dial(self.address(id));
-            if client.handshake(0, &[0; 16]).is_some() {
-                return client;
-            }
-            assert!(Instant::now() < until, "server {id} does not serve");
-            std::thread::sleep(PAUSE);
-        }
+            client.handshake(0, &[0; 16]).map(|_| client)
+        })
     }
 
     /// Waits until the servers in `ids` have the configuration `text`, then writes through each of
     /// them.
     fn have(&self, ids: &[usize], text: &str) {
         for &id in ids {
-            let until = Instant::now() + PATIENCE;
-            let has =
-                || self.client(id).try_get("/zookeeper/config", false) == Some(Ok(text.into()));
-            while !has() {
-                assert!(Instant::now() < until, "server {id} has another configuration");
-                std::thread::sleep(PAUSE);
-            }
+            wait_for(&format!("the configuration at server {id}"), || {
+                self.client(id)
+                    .try_get("/zookeeper/config", false)?
+                    .ok()
+                    .filter(|it| it == text.as_bytes())
+            });
             let mut client = self.client(id);
             self.written.set(self.written.get() + 1);
             assert_eq!(client.create(&format!("/n{}", self.written.get()), b""), 0);
         }
+    }
+
+    /// Asks the member `at` to add or change a server, and waits until all four servers have the
+    /// new configuration. Returns that configuration.
+    fn join(&self, at: usize, line: &str) -> String {
+        let text = change(&mut self.client(at), Some(line), None).unwrap();
+        self.have(&[1, 2, 3, 4], &text);
+        text
     }
 
     /// Asks a member to remove itself, and returns the new configuration.
@@ -116,14 +118,7 @@ impl Ensemble {
     /// The id of the leader, as soon as there is one.
     fn leader(&self, ids: &[usize]) -> usize {
         let leads = |id: &&usize| word(self.address(**id), b"srvr").contains("Mode: leader\n");
-        let until = Instant::now() + PATIENCE;
-        loop {
-            if let Some(leader) = ids.iter().find(leads) {
-                return *leader;
-            }
-            assert!(Instant::now() < until, "no leader was elected");
-            std::thread::sleep(PAUSE);
-        }
+        *wait_for("a leader", || ids.iter().find(leads))
     }
 }
 
@@ -133,25 +128,28 @@ impl Drop for Ensemble {
     }
 }
 
+/// Repeats `attempt` until it has a result.
+fn wait_for<T>(what: &str, mut attempt: impl FnMut() -> Option<T>) -> T {
+    let until = Instant::now() + PATIENCE;
+    loop {
+        if let Some(result) = attempt() {
+            return result;
+        }
+        assert!(Instant::now() < until, "timed out waiting for {what}");
+        std::thread::sleep(PAUSE);
+    }
+}
+
 fn change(
     client: &mut Client,
     joining: Option<&str>,
     leaving: Option<&str>,
 ) -> Result<String, i32> {
-    change_by(client, [joining, leaving, None])
-}
-
-fn change_to(client: &mut Client, members: &str) -> Result<String, i32> {
-    change_by(client, [None, None, Some(members)])
+    try_change_by(client, [joining, leaving, None]).expect("an answer")
 }
 
 /// Sends a reconfiguration. `texts` are the joining servers, the leaving servers, and the full new
-/// membership.
-fn change_by(client: &mut Client, texts: [Option<&str>; 3]) -> Result<String, i32> {
-    try_change_by(client, texts).expect("an answer")
-}
-
-/// Like `change_by`, but `None` if the server closes the connection instead of replying.
+/// membership. `None` if the server closes the connection instead of replying.
 fn try_change_by(client: &mut Client, texts: [Option<&str>; 3]) -> Option<Result<String, i32>> {
     let answer = client.try_call(OpCode::Reconfig, |out| {
         for text in texts {
@@ -185,10 +183,8 @@ fn members_join_leave_and_change_and_a_restart_finds_the_last_configuration() {
     ensemble.write(4, &ensemble.lines.join("\n"), keys);
     ensemble.run(4);
     drop(ensemble.client(4));
-    let joiner = ensemble.lines[3].clone();
-    let joined = change(&mut ensemble.client(1), Some(&joiner), None).unwrap();
-    assert!(joined.contains(&joiner), "{joined}");
-    ensemble.have(&[1, 2, 3, 4], &joined);
+    let joined = ensemble.join(1, &ensemble.lines[3]);
+    assert!(joined.contains(&ensemble.lines[3]), "{joined}");
 
     // The leader leaves the configuration and transfers leadership. The former leader continues to
     // serve clients, but has no vote.
@@ -201,11 +197,8 @@ fn members_join_leave_and_change_and_a_restart_finds_the_last_configuration() {
 
     // The former leader rejoins as an observer, and then as a voter.
     let observer = ensemble.lines[leader - 1].replace(":participant;", ":observer;");
-    let observed = change(&mut ensemble.client(next), Some(&observer), None).unwrap();
-    ensemble.have(&[1, 2, 3, 4], &observed);
-    let voter = ensemble.lines[leader - 1].clone();
-    let voting = change(&mut ensemble.client(next), Some(&voter), None).unwrap();
-    ensemble.have(&[1, 2, 3, 4], &voting);
+    ensemble.join(next, &observer);
+    ensemble.join(next, &ensemble.lines[leader - 1]);
 
     leave_move_and_restart(&mut ensemble, leader, next);
 }
@@ -228,10 +221,8 @@ fn changes_through_joint_configurations(engine: &str) {
     ensemble.have(&[1, 2, 3], &first);
     ensemble.write(4, &ensemble.lines.join("\n"), &format!("{keys}\nquorate.join=true"));
     ensemble.run(4);
-    let joiner = ensemble.lines[3].clone();
-    let joined = change(&mut ensemble.client(1), Some(&joiner), None).unwrap();
-    assert!(joined.contains(&joiner), "{joined}");
-    ensemble.have(&[1, 2, 3, 4], &joined);
+    let joined = ensemble.join(1, &ensemble.lines[3]);
+    assert!(joined.contains(&ensemble.lines[3]), "{joined}");
     let version = joined.rsplit('=').next().unwrap();
     let dynamic = format!("{}.dynamic.{version}", ensemble.file(1).display());
     assert_eq!(fs::read_to_string(dynamic).unwrap(), ensemble.lines.join("\n"));
@@ -246,21 +237,18 @@ fn changes_through_joint_configurations(engine: &str) {
 
     // The former leader rejoins as an observer, and then as a voter.
     let observer = ensemble.lines[leader - 1].replace(":participant;", ":observer;");
-    let observed = change(&mut ensemble.client(next), Some(&observer), None).unwrap();
-    ensemble.have(&[1, 2, 3, 4], &observed);
+    ensemble.join(next, &observer);
     let told = word(ensemble.address(leader), b"srvr");
     assert!(told.contains("Mode: observer\n"), "{told}");
-    let voter = ensemble.lines[leader - 1].clone();
-    let voting = change(&mut ensemble.client(next), Some(&voter), None).unwrap();
-    ensemble.have(&[1, 2, 3, 4], &voting);
+    ensemble.join(next, &ensemble.lines[leader - 1]);
     // Over Totem the voter with the smallest id leads again as soon as a new ring forms.
     let told = word(ensemble.address(leader), b"srvr");
     let leads_again = engine == "totem" && leader == 1 && told.contains("Mode: leader\n");
     assert!(told.contains("Mode: follower\n") || leads_again, "{told}");
 
     let groups = format!("{}\ngroup.1=1:2:3", ensemble.lines[..3].join("\n"));
-    let refused = change_to(&mut ensemble.client(next), &groups);
-    assert_eq!(refused, Err(ErrorCode::BadArguments.number()), "it knows majorities alone");
+    let refused = try_change_by(&mut ensemble.client(next), [None, None, Some(&groups)]);
+    assert_eq!(refused, Some(Err(ErrorCode::BadArguments.number())), "it knows majorities alone");
     leave_move_and_restart(&mut ensemble, leader, next);
 }
 
@@ -282,11 +270,7 @@ fn leave_move_and_restart(ensemble: &mut Ensemble, leader: usize, next: usize) {
     let line = format!("{line}:{port}");
     let mut stays = ensemble.client(moves);
     let text = change(&mut ensemble.client(next), Some(&line), None).unwrap();
-    let until = Instant::now() + PATIENCE;
-    while ensemble.address(moves).port() != port {
-        assert!(Instant::now() < until, "it does not move");
-        std::thread::sleep(PAUSE);
-    }
+    wait_for("the new port", || (ensemble.address(moves).port() == port).then_some(()));
     ensemble.have(&rest, &text);
     assert_eq!(stays.get("/zookeeper/config", false), Ok(text.clone().into_bytes()));
 
@@ -314,8 +298,7 @@ fn diskless_observer_fetches_its_state_and_stops_when_promoted() {
     ensemble.write(4, &servers, &format!("{keys}\nsyncEnabled=false"));
     ensemble.run(4);
     drop(ensemble.client(4));
-    let observed = change(&mut ensemble.client(1), Some(&observer), None).unwrap();
-    ensemble.have(&[1, 2, 3, 4], &observed);
+    let observed = ensemble.join(1, &observer);
     let state = ensemble.dir.path().join("4/version-2");
     assert!(!state.exists());
 
@@ -332,12 +315,8 @@ fn diskless_observer_fetches_its_state_and_stops_when_promoted() {
     // Once the observer becomes a voter, it must persist what it acknowledges.
     let voting = change(&mut ensemble.client(1), Some(&voter), None).unwrap();
     let failure = ensemble.servers[3].as_ref().unwrap().failure();
-    let until = Instant::now() + PATIENCE;
-    while !failure.has_come() {
-        assert!(Instant::now() < until, "it goes on as a voter without a disk");
-        std::thread::sleep(PAUSE);
-    }
-    assert!(failure.reason().unwrap().contains("syncEnabled=false"));
+    let reason = wait_for("the voter without a disk to stop", || failure.reason());
+    assert!(reason.contains("syncEnabled=false"));
     ensemble.stop(4);
     ensemble.run(4);
     ensemble.have(&[1, 2, 3, 4], &voting);

@@ -1,7 +1,7 @@
 //! Tests of links over TLS, and of which connections a member accepts while its ensemble migrates
 //! to TLS.
 
-use super::host::{Host, PATIENCE, free_address, link, wait_for};
+use super::host::{Host, link, plain};
 use super::links::{Pattern, exchange_thousands, pattern};
 use crate::peers::{PeerSettings, PeerTls};
 use crate::tests::certificates::TestCa;
@@ -23,7 +23,7 @@ pub(super) fn settings(authority: &TestCa, connects: bool, accepts_plain: bool) 
     let server = tls::Server::open(options).unwrap();
     let detection_timeout = Duration::from_millis(100);
     let tls = Some(Arc::new(PeerTls { client, server, accepts_plain, detection_timeout }));
-    PeerSettings { connect_timeout: PATIENCE, tcp_keepalive: true, tls, logins: None, udp: None }
+    PeerSettings { tls, ..plain() }
 }
 
 #[test]
@@ -67,9 +67,7 @@ fn adjacent_tls_rollout_steps_interoperate() {
 fn plaintext_and_untrusted_peers_never_reach_the_member() {
     let (ours, others) = (TestCa::new(), TestCa::new());
     let mut listener = host(&ours, true, false);
-    let address = free_address();
-    listener.listen(&[&address]);
-    wait_for(&address);
+    let address = listener.listen_anywhere();
     let mut plain = Host::start();
     plain.dial(LinkId(1), &[&address]);
     assert_eq!(plain.up(), LinkId(1));

@@ -33,17 +33,7 @@ pub(super) struct Host {
 
 impl Host {
     pub(super) fn start() -> Host {
-        Host::start_with(PATIENCE)
-    }
-
-    pub(super) fn start_with(connect_timeout: Duration) -> Host {
-        Host::start_as(PeerSettings {
-            udp: None,
-            connect_timeout,
-            tcp_keepalive: true,
-            tls: None,
-            logins: None,
-        })
+        Host::start_as(plain())
     }
 
     pub(super) fn start_as(settings: PeerSettings) -> Host {
@@ -113,6 +103,20 @@ impl Host {
         self.peers.listen(CHANNEL, addresses(at));
     }
 
+    /// Listens on a free address, and returns it once a probe has connected there.
+    pub(super) fn listen_anywhere(&mut self) -> String {
+        let address = free_address();
+        self.listen(&[&address]);
+        wait_for(&address);
+        address
+    }
+
+    /// Consumes the events of the connection that [`wait_for`] has made.
+    pub(super) fn skip_probe(&mut self) {
+        let probe = self.up();
+        self.down(probe);
+    }
+
     /// The link that comes up next.
     pub(super) fn up(&mut self) -> LinkId {
         let Input::LinkUp { link, channel: CHANNEL } = self.next() else { panic!("not up") };
@@ -172,6 +176,11 @@ impl Drop for Host {
     }
 }
 
+/// Settings without TLS and authentication.
+pub(super) fn plain() -> PeerSettings {
+    PeerSettings { connect_timeout: PATIENCE, tcp_keepalive: true, ..PeerSettings::default() }
+}
+
 fn addresses(texts: &[&str]) -> Addresses {
     texts.iter().map(|text| (*text).to_owned()).collect()
 }
@@ -186,11 +195,8 @@ pub(super) fn linked() -> [(Host, LinkId); 2] {
     link(Host::start(), Host::start())
 }
 
-/// Links two hosts.
 pub(super) fn link(mut dialler: Host, mut listener: Host) -> [(Host, LinkId); 2] {
-    let address = free_address();
-    listener.listen(&[&address]);
-    wait_for(&address);
+    let address = listener.listen_anywhere();
     if listener.accepts_plain {
         assert_eq!(listener.up(), LinkId::accepted(0), "that of the look whether it listens");
         assert_eq!(listener.down(LinkId::accepted(0)), "closed by the other side");

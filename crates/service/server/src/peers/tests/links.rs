@@ -261,11 +261,8 @@ fn a_member_that_is_busy_stops_the_sender_and_then_gets_everything() {
 #[test]
 fn concurrent_links_do_not_mix_data() {
     let (mut dialler, mut listener) = (Host::start(), Host::start());
-    let address = super::host::free_address();
-    listener.listen(&[&address]);
-    super::host::wait_for(&address);
-    let first = listener.up();
-    listener.down(first);
+    let address = listener.listen_anywhere();
+    listener.skip_probe();
     for number in 0..20 {
         dialler.dial(LinkId(number), &[&address]);
         assert_eq!(dialler.up(), LinkId(number));

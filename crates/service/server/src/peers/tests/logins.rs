@@ -1,7 +1,7 @@
 //! Links between members that authenticate, and how unauthenticated peers are treated.
 
 use super::encrypted;
-use super::host::{CHANNEL, Host, PATIENCE, free_address, link, wait_for};
+use super::host::{CHANNEL, Host, PATIENCE, link, plain};
 use super::links::pattern;
 use crate::peers::{PeerLogins, PeerSettings};
 use crate::settings::accounts;
@@ -22,13 +22,8 @@ const ALWAYS: Option<Channel> = Some(CHANNEL);
 
 /// A host that authenticates with `password`, or not at all if it is `None`.
 fn host(password: Option<&str>, required: bool, names_first: Option<Channel>) -> Host {
-    Host::start_as(PeerSettings {
-        udp: None,
-        connect_timeout: PATIENCE,
-        tcp_keepalive: true,
-        tls: None,
-        logins: Some(logins(password, required, names_first)),
-    })
+    let logins = Some(logins(password, required, names_first));
+    Host::start_as(PeerSettings { logins, ..plain() })
 }
 
 fn logins(password: Option<&str>, required: bool, names_first: Option<Channel>) -> Arc<PeerLogins> {
@@ -79,9 +74,7 @@ fn logins_go_through_tls() {
 
 /// The first frame is sent before authentication, and all others after it.
 fn check_id_precedes_authentication(mut dialler: Host, mut listener: Host) {
-    let address = free_address();
-    listener.listen(&[&address]);
-    wait_for(&address);
+    let address = listener.listen_anywhere();
     for (id, ends) in [(LinkId(5), false), (LinkId(6), true)] {
         dialler.dial(id, &[&address]);
         assert_eq!(dialler.up(), id);
@@ -112,9 +105,7 @@ fn members_stay_linked_during_authentication_rollout() {
         for neighbours in steps.windows(2) {
             for (from, to) in [(0, 1), (1, 0)] {
                 let (mut dialler, mut listener) = (neighbours[from](), neighbours[to]());
-                let address = free_address();
-                listener.listen(&[&address]);
-                wait_for(&address);
+                let address = listener.listen_anywhere();
                 dialler.dial(LinkId(5), &[&address]);
                 assert_eq!(dialler.up(), LinkId(5));
                 dialler.send(LinkId(5), OPENING.to_vec());
@@ -127,16 +118,10 @@ fn members_stay_linked_during_authentication_rollout() {
 
 #[test]
 fn stalled_authentication_times_out() {
-    let mut listener = Host::start_as(PeerSettings {
-        udp: None,
-        connect_timeout: Duration::from_millis(100),
-        tcp_keepalive: true,
-        tls: None,
-        logins: Some(logins(Some("secret"), true, NEVER)),
-    });
-    let address = free_address();
-    listener.listen(&[&address]);
-    wait_for(&address);
+    let logins = Some(logins(Some("secret"), true, NEVER));
+    let connect_timeout = Duration::from_millis(100);
+    let mut listener = Host::start_as(PeerSettings { connect_timeout, logins, ..plain() });
+    let address = listener.listen_anywhere();
     let mut stranger = TcpStream::connect(&address).unwrap();
     stranger.set_read_timeout(Some(PATIENCE)).unwrap();
     stranger.write_all(&0x5f24_3501_u32.to_be_bytes()).unwrap();
@@ -147,9 +132,7 @@ fn stalled_authentication_times_out() {
 #[test]
 fn unauthenticated_peer_never_reaches_the_member() {
     let mut listener = member(NEVER);
-    let address = free_address();
-    listener.listen(&[&address]);
-    wait_for(&address);
+    let address = listener.listen_anywhere();
     let mut wrong = host(Some("guess"), true, NEVER);
     wrong.dial(LinkId(1), &[&address]);
     assert!(wrong.down(LinkId(1)).contains("the peer rejected this server's authentication"));

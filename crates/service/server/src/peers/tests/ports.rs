@@ -1,7 +1,8 @@
 //! Dialling and listening.
 
-use super::host::{CHANNEL, Host, PATIENCE, free_address, wait_for};
+use super::host::{CHANNEL, Host, PATIENCE, free_address, plain, wait_for};
 use crate::listener::bind_to;
+use crate::peers::PeerSettings;
 use broadcast::{Channel, LinkId};
 use node::Input;
 use std::io::{ErrorKind, Read};
@@ -72,7 +73,8 @@ fn mute() -> (TcpListener, Vec<TcpStream>) {
 #[test]
 fn dial_times_out() {
     let (listener, _waiting) = mute();
-    let mut host = Host::start_with(Duration::from_millis(50));
+    let mut host =
+        Host::start_as(PeerSettings { connect_timeout: Duration::from_millis(50), ..plain() });
     let address = listener.local_addr().unwrap().to_string();
     host.dial(LINK, &[&address]);
     assert_eq!(host.down(LINK), format!("no response from {address} within 50 ms"));
@@ -111,8 +113,7 @@ fn port_in_use_is_reported_and_can_be_bound_later() {
     drop(holder);
     host.listen(&[&address]);
     wait_for(&address);
-    let accepted = host.up();
-    host.down(accepted);
+    host.skip_probe();
     host.assert_silent();
 }
 
@@ -135,8 +136,7 @@ fn all_addresses_of_a_name_are_listened_to() {
     let port = free_port();
     host.listen(&[&format!("localhost:{port}")]);
     wait_for(&format!("127.0.0.1:{port}"));
-    let accepted = host.up();
-    host.down(accepted);
+    host.skip_probe();
 }
 
 #[test]
@@ -146,8 +146,7 @@ fn an_ipv6_address_is_listened_to() {
     let address = format!("[::1]:{}", free_port());
     host.listen(&[&address]);
     wait_for(&address);
-    let accepted = host.up();
-    host.down(accepted);
+    host.skip_probe();
     host.dial(LINK, &[&address]);
     let mut up = [host.up(), host.up()];
     up.sort_unstable();
@@ -157,11 +156,8 @@ fn an_ipv6_address_is_listened_to() {
 #[test]
 fn listener_is_replaced_only_if_its_addresses_change() {
     let mut host = Host::start();
-    let address = free_address();
-    host.listen(&[&address]);
-    wait_for(&address);
-    let accepted = host.up();
-    host.down(accepted);
+    let address = host.listen_anywhere();
+    host.skip_probe();
     host.listen(&[&address]);
     // The port was never closed, so a single attempt succeeds.
     let kept = TcpStream::connect(&address).unwrap();
@@ -171,8 +167,7 @@ fn listener_is_replaced_only_if_its_addresses_change() {
     host.listen(&[&format!("0.0.0.0:{port}")]);
     let elsewhere = format!("127.0.0.1:{port}");
     wait_for(&elsewhere);
-    let second = host.up();
-    host.down(second);
+    host.skip_probe();
     drop(kept);
     assert_eq!(host.down(accepted), "closed by the other side", "links outlive their port");
 }
@@ -180,11 +175,8 @@ fn listener_is_replaced_only_if_its_addresses_change() {
 #[test]
 fn closed_port_produces_no_events() {
     let mut host = Host::start();
-    let address = free_address();
-    host.listen(&[&address]);
-    wait_for(&address);
-    let accepted = host.up();
-    host.down(accepted);
+    let address = host.listen_anywhere();
+    host.skip_probe();
     // The member is not notified of this connection, whether it was already accepted or is still in
     // the backlog.
     let mut early = TcpStream::connect(&address).unwrap();
