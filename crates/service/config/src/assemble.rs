@@ -136,10 +136,9 @@ fn ports(
 /// Reports a missing `clientPort`, unless a TLS port is set or this server's `server.N` line has a
 /// client port.
 fn check_without_port(settings: &mut Settings, from_member: &Clients, file: &Arc<str>) {
-    if let Some(address) = settings.setting("clientPortAddress").cloned() {
-        let wrong = "clientPort is not set".to_owned();
-        let allowed = "an address together with clientPort".to_owned();
-        settings.reject(address.key, &address.entry, wrong, allowed);
+    if settings.setting("clientPortAddress").is_some() {
+        let allowed = "an address together with clientPort";
+        settings.reject_key("clientPortAddress", "clientPort is not set", allowed);
     } else if *from_member == Clients::Unsaid && !settings.mentions("secureClientPort") {
         missing(settings, file, "clientPort", "a port, such as clientPort=2181".to_owned());
     }
@@ -159,13 +158,9 @@ fn plain_port(settings: &mut Settings, from_member: Clients) -> Listen {
 
 fn secure_port(settings: &mut Settings) -> Option<Listen> {
     let port = settings.int_if_set("secureClientPort").and_then(|port| u16::try_from(port).ok());
-    if port.is_none()
-        && !settings.mentions("secureClientPort")
-        && let Some(address) = settings.setting("secureClientPortAddress").cloned()
-    {
-        let wrong = "secureClientPort is not set".to_owned();
-        let allowed = "an address together with secureClientPort".to_owned();
-        settings.reject(address.key, &address.entry, wrong, allowed);
+    if port.is_none() && !settings.mentions("secureClientPort") {
+        let allowed = "an address together with secureClientPort";
+        settings.reject_key("secureClientPortAddress", "secureClientPort is not set", allowed);
     }
     Some(listen(settings, Speaks::Tls, settings.text("secureClientPortAddress"), port?))
 }
@@ -189,19 +184,26 @@ fn sessions(settings: &mut Settings) -> Sessions {
     };
     let min_ms = timeout_ms(settings, "minSessionTimeout", SESSION_TICKS_MIN);
     let max_ms = timeout_ms(settings, "maxSessionTimeout", SESSION_TICKS_MAX);
-    if min_ms > max_ms {
-        let derived = settings.int_if_set("maxSessionTimeout") == Some(-1);
-        let max = settings.setting("maxSessionTimeout").filter(|_| !derived).cloned();
-        let min = settings.setting("minSessionTimeout").cloned();
-        if let Some(setting) = max {
-            let wrong = format!("less than minSessionTimeout, which is {min_ms} milliseconds");
-            settings.reject(setting.key, &setting.entry, wrong, format!("{min_ms} or more"));
-        } else if let Some(setting) = min {
-            let wrong = format!("greater than maxSessionTimeout, which is {max_ms} milliseconds");
-            settings.reject(setting.key, &setting.entry, wrong, format!("{max_ms} or less"));
-        }
-    }
+    let is_max_set = settings.int_if_set("maxSessionTimeout").is_some_and(|ms| ms != -1);
+    check_order(settings, ("minSessionTimeout", min_ms), ("maxSessionTimeout", max_ms), is_max_set);
     Sessions { tick: millis(tick_ms), timeout_min: millis(min_ms), timeout_max: millis(max_ms) }
+}
+
+/// Checks that a minimum time does not exceed its maximum. The error is about the key of the
+/// maximum if that is set, and otherwise about the key of the minimum.
+pub(crate) fn check_order(
+    settings: &mut Settings,
+    (min, min_ms): (&str, i64),
+    (max, max_ms): (&str, i64),
+    is_max_set: bool,
+) {
+    if min_ms > max_ms && is_max_set {
+        let wrong = format!("less than {min}, which is {min_ms} milliseconds");
+        settings.reject_key(max, &wrong, &format!("{min_ms} or more"));
+    } else if min_ms > max_ms {
+        let wrong = format!("greater than {max}, which is {max_ms} milliseconds");
+        settings.reject_key(min, &wrong, &format!("{max_ms} or less"));
+    }
 }
 
 fn limits(settings: &Settings) -> Limits {

@@ -71,9 +71,7 @@ pub(crate) fn folder(settings: &mut Settings, name: &str, look: LookAt<'_>) -> O
         let whose = if chosen == zookeepers { " (ZooKeeper uses the first)" } else { "" };
         let wrong =
             format!("this can mean {chosen:?} or {other:?}, and both hold a database{whose}");
-        let allowed = "one of them: move the other away".to_owned();
-        let setting = settings.setting(name)?.clone();
-        settings.reject(setting.key, &setting.entry, wrong, allowed);
+        settings.reject_key(name, &wrong, "one of them: move the other away");
     } else if chosen != zookeepers || at.path != written {
         explain(settings, name, &entry, chosen, zookeepers);
     }

@@ -29,7 +29,7 @@ use crate::dynamic;
 use crate::error::Error;
 use crate::model::{Ensemble, Files};
 use crate::properties;
-use crate::settings::{Entry, Setting, Settings};
+use crate::settings::{Entry, Settings};
 
 /// Reads a file. Returns its bytes, `None` if there is no such file, or the reason why it cannot be
 /// read.
@@ -148,10 +148,8 @@ fn log_per_snapshot(settings: &mut Settings) -> Option<f64> {
     if factor <= 1.0 {
         return Some(factor).filter(|factor| *factor >= 0.0);
     }
-    if let Some(setting) = settings.setting("snapshotSizeFactor").cloned() {
-        let text = format!("snapshotSizeFactor={factor}: greater than 1, using {LOG_PER_SNAPSHOT}");
-        settings.warn(&setting.entry.at, text);
-    }
+    let text = format!("snapshotSizeFactor={factor}: greater than 1, using {LOG_PER_SNAPSHOT}");
+    settings.warn_key("snapshotSizeFactor", text);
     Some(LOG_PER_SNAPSHOT)
 }
 
@@ -171,10 +169,10 @@ struct Source {
 /// cannot be read.
 fn source(settings: &mut Settings, outside: &Environment<'_>) -> Option<Source> {
     let lines = settings.membership_lines();
-    let Some(setting) = settings.setting("dynamicConfigFile").cloned() else {
+    let Some(entry) = settings.setting(DYNAMIC_FILE).map(|setting| setting.entry.clone()) else {
         // If the key is mentioned but has no setting, its value is invalid and was already
         // reported.
-        let named = settings.mentions("dynamicConfigFile");
+        let named = settings.mentions(DYNAMIC_FILE);
         return (!named).then_some(Source { lines, version: 0, dynamic_file: None });
     };
     for line in &lines {
@@ -182,7 +180,7 @@ fn source(settings: &mut Settings, outside: &Environment<'_>) -> Option<Source> 
         let wrong = "dynamicConfigFile is set".to_owned();
         settings.reject(lines::row(line), line, wrong, allowed);
     }
-    let (path, lines) = file_lines(settings, outside, &setting)?;
+    let (path, lines) = file_lines(settings, outside, &entry)?;
     let refuse = |line: &Entry| {
         let wrong = match line.key.as_str() {
             "version" => "the version belongs in the file name",
@@ -195,10 +193,9 @@ fn source(settings: &mut Settings, outside: &Environment<'_>) -> Option<Source> 
     let is_bad = !errors.is_empty();
     settings.errors.extend(errors);
     if lines.is_empty() {
-        let wrong = "the file names no servers".to_owned();
-        settings.reject(setting.key, &setting.entry, wrong, "a file with server.N".to_owned());
+        settings.reject_key(DYNAMIC_FILE, "the file names no servers", "a file with server.N");
     }
-    let version = dynamic::version_of(&setting.entry.value).unwrap_or(0);
+    let version = dynamic::version_of(&entry.value).unwrap_or(0);
     (!is_bad && !lines.is_empty()).then_some(Source { lines, version, dynamic_file: Some(path) })
 }
 
@@ -207,28 +204,18 @@ fn source(settings: &mut Settings, outside: &Environment<'_>) -> Option<Source> 
 fn file_lines(
     settings: &mut Settings,
     outside: &Environment<'_>,
-    setting: &Setting,
+    entry: &Entry,
 ) -> Option<(PathBuf, Vec<Entry>)> {
     let read = |path: PathBuf| match (outside.read)(&path) {
         Ok(bytes) => bytes.map(|bytes| Ok((path, bytes))),
         Err(wrong) => Some(Err(wrong)),
     };
-    let (path, bytes) =
-        match directories::readings(&setting.entry).into_iter().find_map(read).transpose() {
-            Ok(Some(found)) => found,
-            Ok(None) => {
-                let (wrong, allowed) = ("no such file", "a file with server.N");
-                settings.reject(setting.key, &setting.entry, wrong.to_owned(), allowed.to_owned());
-                return None;
-            }
-            Err(wrong) => {
-                let allowed = "a readable file".to_owned();
-                settings.reject(setting.key, &setting.entry, wrong, allowed);
-                return None;
-            }
-        };
-    let lines = entries(settings, &path, &bytes)?;
-    Some((path, lines))
+    match directories::readings(entry).into_iter().find_map(read) {
+        Some(Ok((path, bytes))) => return entries(settings, &path, &bytes).map(|it| (path, it)),
+        Some(Err(wrong)) => settings.reject_key(DYNAMIC_FILE, &wrong, "a readable file"),
+        None => settings.reject_key(DYNAMIC_FILE, "no such file", "a file with server.N"),
+    }
+    None
 }
 
 fn entries(settings: &mut Settings, path: &Path, bytes: &[u8]) -> Option<Vec<Entry>> {
@@ -248,7 +235,6 @@ fn last_seen(
     source: &Source,
     rules: &Rules,
 ) -> Option<Membership> {
-    let setting = settings.setting("dynamicConfigFile").cloned()?;
     source.dynamic_file.as_ref().filter(|_| settings.bool("reconfigEnabled"))?;
     let path = dynamic::next_path(outside.static_file.as_ref()?);
     match (outside.read)(&path) {
@@ -258,8 +244,8 @@ fn last_seen(
         }
         Ok(None) => None,
         Err(wrong) => {
-            let (wrong, allowed) = (format!("{}: {wrong}", path.display()), "a readable file");
-            settings.reject(setting.key, &setting.entry, wrong, allowed.to_owned());
+            let wrong = format!("{}: {wrong}", path.display());
+            settings.reject_key(DYNAMIC_FILE, &wrong, "a readable file");
             None
         }
     }
@@ -270,9 +256,9 @@ fn no_lines(settings: &mut Settings, rules: &Rules) {
     if rules.standalone {
         settings.run_alone();
         warn_of_alone(settings);
-    } else if let Some(setting) = settings.setting("standaloneEnabled").cloned() {
-        let wrong = "there is no server.N, and a quorum needs one".to_owned();
-        settings.reject(setting.key, &setting.entry, wrong, "true, or server.N".to_owned());
+    } else {
+        let wrong = "there is no server.N, and a quorum needs one";
+        settings.reject_key("standaloneEnabled", wrong, "true, or server.N");
     }
 }
 
@@ -293,10 +279,9 @@ fn alone(settings: &mut Settings, lines: &[Entry], committed: Option<Membership>
 }
 
 fn warn_of_alone(settings: &mut Settings) {
-    if settings.text("peerType").as_deref() == Some(PeerType::Observer.name())
-        && let Some(at) = settings.setting("peerType").map(|setting| setting.entry.at.clone())
-    {
-        settings.warn(&at, "peerType=observer: has no effect on a standalone server".to_owned());
+    if settings.text("peerType").as_deref() == Some(PeerType::Observer.name()) {
+        let text = "peerType=observer: has no effect on a standalone server";
+        settings.warn_key("peerType", text.to_owned());
     }
 }
 
@@ -340,14 +325,12 @@ fn observers_keep(settings: &mut Settings, own: &Server, engine: EngineKind) -> 
     if engine.capabilities().store == Store::TxnLog {
         return false;
     }
-    if own.role() == PeerType::Observer
-        && let Some(at) = settings.setting(name).map(|setting| setting.entry.at.clone())
-    {
+    if own.role() == PeerType::Observer {
         let text = format!(
             "{name}=false: has no effect with engine={}, whose leader may need an observer's data",
             engine.name()
         );
-        settings.warn(&at, text);
+        settings.warn_key(name, text);
     }
     true
 }
@@ -362,13 +345,10 @@ fn check_id_and_role(settings: &mut Settings, own: &Server) {
             format!("server.{} says {}, which takes precedence", own.id(), own.role().name());
         settings.warn(&setting.entry.at, format!("peerType={}: {text}", setting.entry.value));
     }
-    if own.id() > EXTENDED_ID_MAX
-        && settings.bool("extendedTypesEnabled")
-        && let Some(setting) = settings.setting("extendedTypesEnabled").cloned()
-    {
+    if own.id() > EXTENDED_ID_MAX && settings.bool("extendedTypesEnabled") {
         let wrong = format!("this server's id is {}", own.id());
         let allowed = format!("false, or server ids up to {EXTENDED_ID_MAX}");
-        settings.reject(setting.key, &setting.entry, wrong, allowed);
+        settings.reject_key("extendedTypesEnabled", &wrong, &allowed);
     }
 }
 
@@ -403,6 +383,7 @@ fn bad_line(line: &Entry, wrong: String, allowed: String) -> Error {
     Error::BadValue { at, key, value, wrong, allowed }
 }
 
+const DYNAMIC_FILE: &str = "dynamicConfigFile";
 /// The default `snapshotSizeFactor`. A leader brings a lagging member up to date from its on-disk
 /// log only if the missing part of the log is at most this fraction of the snapshot size.
 const LOG_PER_SNAPSHOT: f64 = 0.33;

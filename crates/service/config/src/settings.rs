@@ -278,6 +278,18 @@ impl Settings {
         self.warnings.push(Warning { at: at.clone(), text });
     }
 
+    /// Warns at the entry of this key, if it has one.
+    pub(crate) fn warn_key(&mut self, name: &str, text: String) {
+        if let Some(setting) = self.setting(name) {
+            self.warnings.push(Warning { at: setting.entry.at.clone(), text });
+        }
+    }
+
+    /// Warns that this key has no effect, if it is set.
+    pub(crate) fn warn_of_no_effect(&mut self, name: &str, why: &str) {
+        self.warn_key(name, format!("{name}: has no effect: {why}"));
+    }
+
     pub(crate) fn reject(&mut self, key: &Key, entry: &Entry, wrong: String, allowed: String) {
         self.errors.push(Error::BadValue {
             at: entry.at.clone(),

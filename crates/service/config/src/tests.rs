@@ -17,9 +17,25 @@ mod samples;
 mod sources;
 mod tls;
 
+/// The end of an error about a server line.
+const SERVER_LINE: &str = "(allowed: server.N=host:port:port[:role][;[host:]port])";
+
 /// Returns a minimal valid file followed by `lines`.
 fn complete(lines: &str) -> String {
     format!("dataDir=/d\nclientPort=2181\n{lines}")
+}
+
+fn load_lines(lines: &str) -> Result<Loaded, Errors> {
+    parse("zoo.cfg", complete(lines).as_bytes())
+}
+
+/// Loads `file` as `zoo.cfg`, together with other files such as `myid` and dynamic files.
+fn load_files(file: &[u8], others: &[(&str, &[u8])]) -> Result<Loaded, Errors> {
+    let read = |path: &Path| {
+        let found = others.iter().find(|(name, _)| Path::new(name) == path);
+        Ok(found.map(|(_, bytes)| bytes.to_vec()))
+    };
+    Sources::new().file("zoo.cfg", file).config_with_files(&read)
 }
 
 fn outcome(result: Result<Loaded, Errors>) -> String {
@@ -34,11 +50,17 @@ fn outcome(result: Result<Loaded, Errors>) -> String {
 
 /// Checks the outcome of appending `lines` to a minimal two-line file.
 fn check(lines: &str, expected: Expect) {
-    expected.assert_eq(&outcome(parse("zoo.cfg", complete(lines).as_bytes())));
+    expected.assert_eq(&outcome(load_lines(lines)));
+}
+
+/// Asserts that `result` has exactly this error.
+#[track_caller]
+fn assert_refused(result: Result<Loaded, Errors>, error: &str) {
+    assert_eq!(outcome(result), format!("refused\n{error}\n"));
 }
 
 fn config(lines: &str) -> Config {
-    parse("zoo.cfg", complete(lines).as_bytes()).expect("the test's file is valid").config
+    load_lines(lines).expect("the test's file is valid").config
 }
 
 fn seconds(seconds: u64) -> Duration {
@@ -84,12 +106,7 @@ fn relative_directories_cause_a_warning() {
         zoo.cfg line 3: dataLogDir=logs: is relative to the working directory; prefix it with ./ if that is intended
     "#]],
     );
-    check(
-        "dataLogDir=./logs",
-        expect![[r#"
-        accepted
-    "#]],
-    );
+    assert_eq!(outcome(load_lines("dataLogDir=./logs")), "accepted\n");
 }
 
 #[test]
@@ -136,27 +153,19 @@ fn session_timeouts_follow_the_tick_and_must_not_cross() {
     assert_eq!((derived.timeout_min, derived.timeout_max), (seconds(1), seconds(10)));
     let long = config("tickTime=2147483647\n").sessions;
     assert_eq!(long.timeout_max, Duration::from_millis(2_147_483_647));
-    check(
+    let crossed = [
         "maxSessionTimeout=100",
-        expect![[r#"
+        "minSessionTimeout=60001",
+        "minSessionTimeout=7000\nmaxSessionTimeout=6999",
+    ];
+    expect![[r#"
         refused
         zoo.cfg line 3: maxSessionTimeout=100: less than minSessionTimeout, which is 6000 milliseconds (allowed: 6000 or more)
-    "#]],
-    );
-    check(
-        "minSessionTimeout=60001",
-        expect![[r#"
         refused
         zoo.cfg line 3: minSessionTimeout=60001: greater than maxSessionTimeout, which is 60000 milliseconds (allowed: 60000 or less)
-    "#]],
-    );
-    check(
-        "minSessionTimeout=7000\nmaxSessionTimeout=6999",
-        expect![[r#"
         refused
         zoo.cfg line 4: maxSessionTimeout=6999: less than minSessionTimeout, which is 7000 milliseconds (allowed: 7000 or more)
-    "#]],
-    );
+    "#]].assert_eq(&crossed.map(|lines| outcome(load_lines(lines))).concat());
 }
 
 #[test]
@@ -205,20 +214,12 @@ fn the_purge_interval_takes_units() {
     ] {
         assert_eq!(interval(text).purge_interval, expected, "{text}");
     }
-    check(
-        "autopurge.purgeInterval=5w",
-        expect![[r#"
-        refused
-        zoo.cfg line 3: autopurge.purgeInterval=5w: not a duration (allowed: a whole number of hours, or one with ms, s, m, h or d)
-    "#]],
-    );
-    check(
-        "autopurge.purgeInterval=9223372036854775807d",
-        expect![[r#"
-        refused
-        zoo.cfg line 3: autopurge.purgeInterval=9223372036854775807d: not a duration (allowed: a whole number of hours, or one with ms, s, m, h or d)
-    "#]],
-    );
+    for text in ["5w", "9223372036854775807d"] {
+        let line = format!("autopurge.purgeInterval={text}");
+        let allowed = "a whole number of hours, or one with ms, s, m, h or d";
+        let error = format!("zoo.cfg line 3: {line}: not a duration (allowed: {allowed})");
+        assert_refused(load_lines(&line), &error);
+    }
 }
 
 #[test]
@@ -233,43 +234,26 @@ fn words_are_a_list_or_all() {
 
 #[test]
 fn schemes_that_cannot_be_enforced_are_refused() {
-    check(
+    let cases = [
         "enforce.auth.enabled=true",
-        expect![[r#"
-            refused
-            zoo.cfg line 3: enforce.auth.enabled=true: enforce.auth.schemes is not set (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
-        "#]],
-    );
-    check(
         "enforce.auth.enabled=true\nenforce.auth.schemes= ,",
-        expect![[r#"
-            refused
-            zoo.cfg line 4: enforce.auth.schemes=,: no scheme is named (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
-        "#]],
-    );
-    check(
         "enforce.auth.enabled=true\nenforce.auth.schemes=digest,sasl,x509,foo",
-        expect![[r#"
-            refused
-            zoo.cfg line 4: enforce.auth.schemes=digest,sasl,x509,foo: unknown scheme "foo" (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
-            zoo.cfg line 4: enforce.auth.schemes=digest,sasl,x509,foo: authProvider.* does not name the scheme sasl (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
-            zoo.cfg line 4: enforce.auth.schemes=digest,sasl,x509,foo: clients cannot connect with TLS (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
-        "#]],
-    );
-    check(
         "enforce.auth.enabled=true\nenforce.auth.schemes=digest\n\
          DigestAuthenticationProvider.enabled=false",
-        expect![[r#"
-            refused
-            zoo.cfg line 4: enforce.auth.schemes=digest: DigestAuthenticationProvider.enabled is false (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
-        "#]],
-    );
-    check(
-        "enforce.auth.schemes=sasl",
-        expect![[r#"
-        accepted
-    "#]],
-    );
+    ];
+    expect![[r#"
+        refused
+        zoo.cfg line 3: enforce.auth.enabled=true: enforce.auth.schemes is not set (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
+        refused
+        zoo.cfg line 4: enforce.auth.schemes=,: no scheme is named (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
+        refused
+        zoo.cfg line 4: enforce.auth.schemes=digest,sasl,x509,foo: unknown scheme "foo" (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
+        zoo.cfg line 4: enforce.auth.schemes=digest,sasl,x509,foo: authProvider.* does not name the scheme sasl (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
+        zoo.cfg line 4: enforce.auth.schemes=digest,sasl,x509,foo: clients cannot connect with TLS (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
+        refused
+        zoo.cfg line 4: enforce.auth.schemes=digest: DigestAuthenticationProvider.enabled is false (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
+    "#]].assert_eq(&cases.map(|lines| outcome(load_lines(lines))).concat());
+    assert_eq!(outcome(load_lines("enforce.auth.schemes=sasl")), "accepted\n");
     let auth = config("enforce.auth.enabled=true\nenforce.auth.schemes=digest, ip").auth;
     let schemes = BTreeSet::from(["digest".to_owned(), "ip".to_owned()]);
     assert_eq!(auth.required_schemes, Some(schemes));

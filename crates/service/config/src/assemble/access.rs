@@ -97,37 +97,34 @@ fn required_schemes(
     further: &FurtherSchemes,
 ) -> Option<BTreeSet<String>> {
     if settings.bool("sessionRequireClientSASLAuth") {
-        let required = settings.setting("sessionRequireClientSASLAuth").cloned()?;
         if !further.sasl {
             let allowed = format!("true together with {SASL_PROVIDER}");
-            settings.reject(required.key, &required.entry, NO_SASL_SCHEME.to_owned(), allowed);
+            settings.reject_key("sessionRequireClientSASLAuth", NO_SASL_SCHEME, &allowed);
         }
         return Some(["sasl".to_owned()].into());
     }
     if !settings.bool("enforce.auth.enabled") {
         return None;
     }
-    let enabled = settings.setting("enforce.auth.enabled").cloned()?;
-    let schemes = split_csv(&settings.text("enforce.auth.schemes").unwrap_or_default());
-    let Some(listed) = settings.setting("enforce.auth.schemes").cloned() else {
-        let wrong = "enforce.auth.schemes is not set".to_owned();
-        settings.reject(enabled.key, &enabled.entry, wrong, SCHEMES_ALLOWED.to_owned());
+    let Some(listed) = settings.text("enforce.auth.schemes") else {
+        let wrong = "enforce.auth.schemes is not set";
+        settings.reject_key("enforce.auth.enabled", wrong, SCHEMES_ALLOWED);
         return None;
     };
+    let schemes = split_csv(&listed);
     if schemes.is_empty() {
-        let wrong = "no scheme is named".to_owned();
-        settings.reject(listed.key, &listed.entry, wrong, SCHEMES_ALLOWED.to_owned());
+        settings.reject_key("enforce.auth.schemes", "no scheme is named", SCHEMES_ALLOWED);
     }
     for scheme in &schemes {
         let wrong = match scheme.as_str() {
-            "digest" if !digest => "DigestAuthenticationProvider.enabled is false".to_owned(),
-            "sasl" if !further.sasl => NO_SASL_SCHEME.to_owned(),
-            "x509" if !further.x509 => "clients cannot connect with TLS".to_owned(),
-            "ensemble" => "the scheme ensemble does not authenticate clients".to_owned(),
+            "digest" if !digest => "DigestAuthenticationProvider.enabled is false",
+            "sasl" if !further.sasl => NO_SASL_SCHEME,
+            "x509" if !further.x509 => "clients cannot connect with TLS",
+            "ensemble" => "the scheme ensemble does not authenticate clients",
             "ip" | "digest" | "sasl" | "x509" => continue,
-            unknown => format!("unknown scheme {unknown:?}"),
+            unknown => &format!("unknown scheme {unknown:?}"),
         };
-        settings.reject(listed.key, &listed.entry, wrong, SCHEMES_ALLOWED.to_owned());
+        settings.reject_key("enforce.auth.schemes", wrong, SCHEMES_ALLOWED);
     }
     Some(schemes)
 }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crate::ensemble::Environment;
 use crate::error::{At, Error};
 use crate::model::{Kerberos, Logins, MemberGuests, MemberLogins, OwnLogin, Users};
-use crate::settings::{Setting, Settings};
+use crate::settings::Settings;
 use sasl::{Jaas, Krb5, Krb5Location, Mechanism, Password, Section};
 
 /// The parsed JAAS file, and its name for use in messages.
@@ -24,8 +24,8 @@ pub(super) fn logins(
     outside: &Environment<'_>,
     has_members: bool,
 ) -> Logins {
-    let named = settings.setting(JAAS_KEY).cloned();
-    let file = named.as_ref().and_then(|setting| read(settings, outside, setting));
+    let named = settings.text(JAAS_KEY);
+    let file = named.as_ref().and_then(|path| read(settings, outside, path));
     // Do not report missing sections if the file could not be read.
     let is_known = file.is_some() || named.is_none();
     let is_between_members = members_need_logins(settings) && has_members && is_known;
@@ -37,10 +37,10 @@ pub(super) fn logins(
     }
 }
 
-fn read(settings: &mut Settings, outside: &Environment<'_>, setting: &Setting) -> Option<File> {
+fn read(settings: &mut Settings, outside: &Environment<'_>, path: &str) -> Option<File> {
     // Java accepts two prefixes: `file:`, as in a URL, and `=`, which makes this the only JAAS
     // file. Strip both.
-    let path = setting.entry.value.trim_start_matches('=');
+    let path = path.trim_start_matches('=');
     let path =
         path.strip_prefix("file:").map_or(path, |path| path.strip_prefix("//").unwrap_or(path));
     let bytes = (outside.read)(&PathBuf::from(path));
@@ -48,8 +48,7 @@ fn read(settings: &mut Settings, outside: &Environment<'_>, setting: &Setting) -
     let bytes = match bytes {
         Ok(bytes) => bytes,
         Err(wrong) => {
-            let allowed = "the path of a JAAS file".to_owned();
-            settings.reject(setting.key, &setting.entry, wrong, allowed);
+            settings.reject_key(JAAS_KEY, &wrong, "the path of a JAAS file");
             return None;
         }
     };
@@ -85,9 +84,8 @@ fn clients(settings: &mut Settings, file: &File) -> Option<Users> {
         match users.get_mut("super") {
             Some(of_super) => *of_super = Password::new(password),
             None => {
-                let at = settings.setting(SUPER_PASSWORD_KEY).map(|set| set.entry.at.clone())?;
                 let why = format!("the section {name} has no user_super");
-                settings.warn(&at, format!("{SUPER_PASSWORD_KEY}: has no effect: {why}"));
+                settings.warn_of_no_effect(SUPER_PASSWORD_KEY, &why);
             }
         }
     }
@@ -136,13 +134,9 @@ fn members_need_logins(settings: &mut Settings) -> bool {
     for (key, needed) in
         [(SERVER_KEY, ENABLE_KEY), (LEARNER_KEY, ENABLE_KEY), (SERVER_KEY, LEARNER_KEY)]
     {
-        let setting = settings.setting(key).filter(|_| settings.bool(key)).cloned();
-        if let Some(setting) = setting
-            && !settings.bool(needed)
-        {
-            let (wrong, allowed) =
-                (format!("{needed} is not true"), format!("{needed}=true, or false"));
-            settings.reject(setting.key, &setting.entry, wrong, allowed);
+        if settings.bool(key) && !settings.bool(needed) {
+            let wrong = format!("{needed} is not true");
+            settings.reject_key(key, &wrong, &format!("{needed}=true, or false"));
             return false;
         }
     }
@@ -150,7 +144,6 @@ fn members_need_logins(settings: &mut Settings) -> bool {
 }
 
 fn members(settings: &mut Settings, file: Option<&File>) -> Option<MemberLogins> {
-    let enabled = settings.setting(ENABLE_KEY).cloned()?;
     let mut section = |key: &str| {
         let name = settings.text(key).unwrap_or_default();
         let found = file.and_then(|file| Some((file, file.jaas.section(&name)?)));
@@ -160,7 +153,7 @@ fn members(settings: &mut Settings, file: Option<&File>) -> Option<MemberLogins>
                 None => format!("{JAAS_KEY} is not set"),
             };
             let allowed = format!("true with a JAAS file that has the section {name}");
-            settings.reject(enabled.key, &enabled.entry, wrong, allowed);
+            settings.reject_key(ENABLE_KEY, &wrong, &allowed);
         }
         found.map(|(file, section)| (file, section, name))
     };

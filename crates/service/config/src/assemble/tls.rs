@@ -134,19 +134,18 @@ fn revocation(settings: &mut Settings, prefix: &str) -> (Option<PathBuf>, Online
 /// not configured.
 fn check_stores(settings: &mut Settings, name: &str, prefix: &str, certificates: &Certificates) {
     let is_on = settings.bool_if_set(name).unwrap_or_else(|| settings.counts(name));
-    let Some(setting) = settings.setting(name).cloned().filter(|_| is_on) else { return };
     let certificates = &certificates.options;
     let needs_trust = certificates.client_auth != ClientAuth::None || prefix == "ssl.quorum.";
     let lacking = [
         ("keyStore.location", certificates.key_store.is_none()),
         ("trustStore.location", certificates.trust_store.is_none() && needs_trust),
     ];
-    for (key, _) in lacking.into_iter().filter(|(_, is_lacking)| *is_lacking) {
+    for (key, _) in lacking.into_iter().filter(|(_, is_lacking)| is_on && *is_lacking) {
         // If the setting is present but invalid, an error was already reported.
         if !settings.mentions(&format!("{prefix}{key}")) {
             let wrong = format!("{prefix}{key} is not set");
             let allowed = format!("the same, and a file in {prefix}{key}");
-            settings.reject(setting.key, &setting.entry, wrong, allowed);
+            settings.reject_key(name, &wrong, &allowed);
         }
     }
 }

@@ -49,14 +49,12 @@ fn admin(settings: &Settings) -> Option<Admin> {
 }
 
 fn metrics(settings: &mut Settings) -> Option<MetricsPort> {
-    let class = settings.text("metricsProvider.className").unwrap_or_default();
+    let class = settings.text(METRICS_CLASS).unwrap_or_default();
     if class != PROMETHEUS {
-        if let Some(setting) = settings.setting("metricsProvider.className").cloned()
-            && !WITHOUT_PORT.contains(&class.as_str())
-        {
+        if !WITHOUT_PORT.contains(&class.as_str()) {
             let text =
                 format!("unknown class, so no port is opened; the supported class is {PROMETHEUS}");
-            settings.warn(&setting.entry.at, format!("metricsProvider.className: {text}"));
+            settings.warn_key(METRICS_CLASS, format!("{METRICS_CLASS}: {text}"));
         }
         return None;
     }
@@ -104,6 +102,7 @@ fn port(settings: &Settings, name: &str) -> Option<u16> {
 }
 
 const ADMIN_SERVER: &str = "admin.enableServer";
+const METRICS_CLASS: &str = "metricsProvider.className";
 const PROMETHEUS: &str = "org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider";
 /// The metrics providers that do not open a port. Their metrics are always available through
 /// `mntr`.

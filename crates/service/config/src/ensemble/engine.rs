@@ -16,15 +16,15 @@ pub(super) fn engine(settings: &mut Settings, committed: &Membership) -> Engine 
     let own = [
         (has_journal, &["quorate.cluster", "quorate.join"][..]),
         (capabilities.has_leases, &["quorate.leaseDriftPercent"]),
-        (capabilities.has_choice, &["quorate.paxos.writeQuorum", "quorate.paxos.priority"]),
+        (capabilities.has_choice, &[WRITE_QUORUM, "quorate.paxos.priority"]),
         (capabilities.has_datagrams, udp::KEYS),
     ];
     for key in own.iter().filter(|(is_known, _)| !is_known).flat_map(|(_, keys)| *keys) {
-        warn(settings, key, &format!("engine is {kind}"));
+        settings.warn_of_no_effect(key, &format!("engine is {kind}"));
     }
     let zookeepers = [(capabilities.is_zookeepers, OF_ZAB), (!has_journal, OF_TXN_LOGS)];
     for (key, why) in zookeepers.iter().filter(|(is_known, _)| !is_known).flat_map(|(_, k)| *k) {
-        warn(settings, key, &why.replace("{}", capabilities.title));
+        settings.warn_of_no_effect(key, &why.replace("{}", capabilities.title));
     }
     if !capabilities.has_oracle {
         let wrong = format!("{} has no oracle: it always needs a majority", capabilities.title);
@@ -61,23 +61,23 @@ pub(super) fn engine(settings: &mut Settings, committed: &Membership) -> Engine 
 /// the ensemble has been reconfigured, voters may have been removed. The server then starts with a
 /// warning, and a write needs all voters.
 fn write_quorum(settings: &mut Settings, committed: &Membership) -> Option<u16> {
-    let wanted = settings.int_if_set("quorate.paxos.writeQuorum")?;
+    let wanted = settings.int_if_set(WRITE_QUORUM)?;
     let voters = committed.voters().count();
     let size = u16::try_from(wanted).ok().filter(|size| usize::from(*size) <= voters);
     if size.is_some() {
         return size;
     }
-    let setting = settings.setting("quorate.paxos.writeQuorum").cloned()?;
     let wrong = format!("there are {voters} voters");
     if committed.version() > 0 {
-        let text = format!("{}: {wrong}, so all of them must accept each write", setting.key.name);
-        settings.warn(&setting.entry.at, text);
+        let text = format!("{WRITE_QUORUM}: {wrong}, so all of them must accept each write");
+        settings.warn_key(WRITE_QUORUM, text);
         return u16::try_from(voters).ok();
     }
-    settings.reject(setting.key, &setting.entry, wrong, format!("1 to {voters}"));
+    settings.reject_key(WRITE_QUORUM, &wrong, &format!("1 to {voters}"));
     None
 }
 
+const WRITE_QUORUM: &str = "quorate.paxos.writeQuorum";
 /// Keys that apply only to ZAB. If another engine is used, such a key causes a warning with the
 /// reason listed here. In a reason, `{}` is replaced by the engine's name. `syncLimit` is not
 /// listed, because every ensemble's file has it.
@@ -115,12 +115,4 @@ pub(super) fn reject_alone(settings: &mut Settings) {
 fn chosen(settings: &Settings) -> EngineKind {
     let named = settings.text("engine").and_then(|name| EngineKind::named(&name));
     named.unwrap_or(EngineKind::ALL[0])
-}
-
-/// Warns that a key has no effect with this engine.
-pub(super) fn warn(settings: &mut Settings, key: &str, why: &str) {
-    if let Some(setting) = settings.setting(key) {
-        let at = setting.entry.at.clone();
-        settings.warn(&at, format!("{key}: has no effect: {why}"));
-    }
 }

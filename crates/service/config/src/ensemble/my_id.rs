@@ -18,37 +18,29 @@ pub(super) fn my_id(
     data_dir: &Path,
 ) -> Option<NodeId> {
     let path = data_dir.join(MY_ID_FILE);
-    let text = match (outside.read)(&path) {
-        Ok(bytes) => {
-            let text = bytes.map(|bytes| java_config::decode(&bytes).map(DecodedText::into_plain));
-            text.transpose().map_err(|wrong| wrong.to_string())
-        }
-        Err(wrong) => Err(wrong),
-    };
-    let text = match text {
-        Ok(text) => text,
-        Err(wrong) => {
-            settings.errors.push(bad_my_id(&path, wrong));
-            return None;
-        }
-    };
+    let id = find(outside, &path);
+    id.map_err(|wrong| settings.errors.push(bad_my_id(&path, wrong))).ok()
+}
+
+fn find(outside: &Environment<'_>, path: &Path) -> Result<NodeId, String> {
+    let bytes = (outside.read)(path)?;
+    let text = bytes.map(|bytes| java_config::decode(&bytes).map(DecodedText::into_plain));
+    let text = text.transpose().map_err(|wrong| wrong.to_string())?;
     let first = text.as_deref().map(|text| text.lines().next().unwrap_or_default().trim());
     let in_file = first.map(str::parse::<u64>);
-    let wrong = match (in_file, outside.my_id) {
-        (Some(Ok(id)), None) if i64::try_from(id).is_ok() => return Some(NodeId(id)),
-        (Some(Ok(id)), Some(given)) if id == given => return Some(NodeId(id)),
-        (None, Some(given)) => return Some(NodeId(given)),
-        (None, None) => "no such file, so this server does not know its id".to_owned(),
+    match (in_file, outside.my_id) {
+        (Some(Ok(id)), None) if i64::try_from(id).is_ok() => Ok(NodeId(id)),
+        (Some(Ok(id)), Some(given)) if id == given => Ok(NodeId(id)),
+        (None, Some(given)) => Ok(NodeId(given)),
+        (None, None) => Err("no such file, so this server does not know its id".to_owned()),
         (Some(Ok(id)), Some(given)) => {
-            format!("the file says {id}, but the command line says {given}")
+            Err(format!("the file says {id}, but the command line says {given}"))
         }
         (Some(_), _) => {
             let shown: String = first.unwrap_or_default().chars().take(MY_ID_SHOWN_CHARS).collect();
-            format!("{shown:?} is not a server id")
+            Err(format!("{shown:?} is not a server id"))
         }
-    };
-    settings.errors.push(bad_my_id(&path, wrong));
-    None
+    }
 }
 
 /// Reports that the configuration has no server with this id.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::assemble::missing;
+use crate::assemble::{check_order, missing};
 use crate::model::Times;
 use crate::settings::Settings;
 
@@ -12,7 +12,8 @@ pub(super) fn times(settings: &mut Settings, file: Option<&Arc<str>>) -> Times {
     let sync_ticks = ticks(settings, file, "syncLimit", SYNC_TICKS_DEFAULT);
     let opening = settings.int_if_set("quorumCnxnTimeoutMs").and_then(|ms| u64::try_from(ms).ok());
     let opening = opening.filter(|ms| *ms > 0).map(Duration::from_millis);
-    check_notifications(settings);
+    let [min, max] = [NOTIFY_MIN, NOTIFY_MAX].map(|name| (name, settings.int(name)));
+    check_order(settings, min, max, settings.setting(NOTIFY_MAX).is_some());
     Times {
         init_ticks,
         sync_ticks,
@@ -27,21 +28,6 @@ pub(super) fn times(settings: &mut Settings, file: Option<&Arc<str>>) -> Times {
     }
 }
 
-/// Checks that the minimum interval between vote retransmissions does not exceed the maximum.
-fn check_notifications(settings: &mut Settings) {
-    let (min_ms, max_ms) = (settings.int(NOTIFY_MIN), settings.int(NOTIFY_MAX));
-    if min_ms <= max_ms {
-        return;
-    }
-    if let Some(setting) = settings.setting(NOTIFY_MAX).cloned() {
-        let wrong = format!("less than {NOTIFY_MIN}, which is {min_ms} milliseconds");
-        settings.reject(setting.key, &setting.entry, wrong, format!("{min_ms} or more"));
-    } else if let Some(setting) = settings.setting(NOTIFY_MIN).cloned() {
-        let wrong = format!("greater than {NOTIFY_MAX}, which is {max_ms} milliseconds");
-        settings.reject(setting.key, &setting.entry, wrong, format!("{max_ms} or less"));
-    }
-}
-
 /// Reads a timeout, given in ticks, that an ensemble's configuration file must set.
 fn ticks(
     settings: &mut Settings,
@@ -52,12 +38,7 @@ fn ticks(
     let allowed = format!("a number of ticks, such as {name}={default}");
     match settings.int_if_set(name).map(u32::try_from) {
         Some(Ok(ticks)) if ticks > 0 => return ticks,
-        Some(_) => {
-            if let Some(setting) = settings.setting(name).cloned() {
-                let wrong = "must be greater than 0 in an ensemble".to_owned();
-                settings.reject(setting.key, &setting.entry, wrong, allowed);
-            }
-        }
+        Some(_) => settings.reject_key(name, "must be greater than 0 in an ensemble", &allowed),
         None => {
             if let Some(file) = file
                 && !settings.mentions(name)

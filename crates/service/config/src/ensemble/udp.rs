@@ -1,6 +1,5 @@
 //! Reads the UDP transport settings of a Totem ring.
 
-use super::engine::warn;
 use crate::model::Udp;
 use crate::settings::Settings;
 use std::net::SocketAddr;
@@ -14,7 +13,7 @@ pub(super) const KEYS: &[&str] = &[TRANSPORT, GROUP, INTERFACE, KEY_FILE];
 pub(super) fn udp(settings: &mut Settings, committed: &Membership) -> Option<Udp> {
     if !settings.text(TRANSPORT).is_some_and(|name| name.eq_ignore_ascii_case("udp")) {
         for key in [GROUP, INTERFACE, KEY_FILE] {
-            warn(settings, key, &format!("{TRANSPORT} is tcp"));
+            settings.warn_of_no_effect(key, &format!("{TRANSPORT} is tcp"));
         }
         return None;
     }
@@ -26,7 +25,7 @@ pub(super) fn udp(settings: &mut Settings, committed: &Membership) -> Option<Udp
     }
     let group = group(settings, committed);
     if !group.is_some_and(|group| group.ip().is_multicast()) {
-        warn(settings, INTERFACE, &format!("{GROUP} is not a multicast address"));
+        settings.warn_of_no_effect(INTERFACE, &format!("{GROUP} is not a multicast address"));
     }
     Some(Udp { group, interface: settings.text(INTERFACE), key_file })
 }

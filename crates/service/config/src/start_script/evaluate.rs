@@ -63,13 +63,11 @@ impl<'a> Shell<'a> {
         self.warnings
     }
 
-    /// Warns that a script is ignored.
     fn warn_of_script(&mut self, path: &str, wrong: &str) {
         let at = At { source: Arc::from(path), line: None };
         self.warnings.push(Warning { at, text: format!("not read: {wrong}") });
     }
 
-    /// Evaluates a script.
     fn run(&mut self, path: &str, bytes: &[u8]) {
         (self.script, self.depth) = (Arc::from(path), 0);
         if bytes.len() > FILE_SIZE_MAX_BYTES {

@@ -1,7 +1,6 @@
 //! Tests which server lines form an ensemble, which settings the ensemble gets, and what is
 //! refused.
 
-use sorted::SortedMap;
 use std::path::PathBuf;
 
 use base::NodeId;
@@ -12,13 +11,9 @@ use super::*;
 const THREE: &str = "initLimit=10\nsyncLimit=5\n\
     server.1=a:2888:3888\nserver.2=b:2888:3888\nserver.3=c:2888:3888\n";
 
-/// Loads the lines together with other files, such as `myid` and dynamic files.
 fn load_with(lines: &str, files: &[(&str, &str)]) -> Result<Loaded, Errors> {
-    let files: SortedMap<PathBuf, Vec<u8>> =
-        files.iter().map(|(name, text)| (PathBuf::from(name), text.as_bytes().to_vec())).collect();
-    let text = format!("dataDir=/d\nclientPort=2181\n{lines}");
-    let sources = Sources::new().file("zoo.cfg", text.as_bytes());
-    sources.config_with_files(&|path| Ok(files.get(path).cloned()))
+    let files: Vec<_> = files.iter().map(|(name, text)| (*name, text.as_bytes())).collect();
+    load_files(complete(lines).as_bytes(), &files)
 }
 
 fn load(lines: &str) -> Result<Loaded, Errors> {
@@ -77,41 +72,25 @@ fn standalone_enabled_decides_about_a_single_participant() {
     assert_eq!(alone.config.ensemble, None);
     let ensemble = ensemble(&format!("{one}standaloneEnabled=false"));
     assert!(!ensemble.rules.standalone);
-    check(
+    let cases = [
         &format!("{one}server.2=b:2888:3888:observer"),
-        expect![[r#"
+        "initLimit=1\nsyncLimit=1\nstandaloneEnabled=false\nserver.2=b:2888:3888:observer\nserver.1=a:1:2:observer",
+        "standaloneEnabled=false",
+        "initLimit=1\nsyncLimit=1\nserver.1=a:1:2\nserver.2=b:1:2",
+        &format!("{THREE}server.4=d:1:2"),
+    ];
+    expect![[r#"
         refused
         zoo.cfg line 5: server.1=a:2888:3888: an ensemble with observers needs more than one participant (allowed: two participants or more, or standaloneEnabled=false with one)
-    "#]],
-    );
-    check(
-        "initLimit=1\nsyncLimit=1\nstandaloneEnabled=false\nserver.2=b:2888:3888:observer\nserver.1=a:1:2:observer",
-        expect![[r#"
-            refused
-            zoo.cfg line 6: server.2=b:2888:3888:observer: there are no participants (allowed: at least one participant)
-        "#]],
-    );
-    check(
-        "standaloneEnabled=false",
-        expect![[r#"
+        refused
+        zoo.cfg line 6: server.2=b:2888:3888:observer: there are no participants (allowed: at least one participant)
         refused
         zoo.cfg line 3: standaloneEnabled=false: there is no server.N, and a quorum needs one (allowed: true, or server.N)
-    "#]],
-    );
-    check(
-        "initLimit=1\nsyncLimit=1\nserver.1=a:1:2\nserver.2=b:1:2",
-        expect![[r#"
         accepted
         zoo.cfg line 5: 2 participants cannot tolerate a failure: at least 3 are needed
-    "#]],
-    );
-    check(
-        &format!("{THREE}server.4=d:1:2"),
-        expect![[r#"
         accepted
         zoo.cfg line 5: 4 participants tolerate no more failures than 3
-    "#]],
-    );
+    "#]].assert_eq(&cases.map(|lines: &str| outcome(load(lines))).concat());
 }
 
 #[test]
@@ -146,27 +125,19 @@ fn groups_hold_every_participant_once() {
     let groups = "group.1=1:2\ngroup.2=3\nweight.3=0\n";
     let ensemble = ensemble(&format!("{THREE}{groups}"));
     assert!(ensemble.committed.has_groups() && ensemble.committed.weight(3) == 0);
-    check(
+    let cases = [
         &format!("{THREE}group.1=1:2"),
-        expect![[r#"
+        &format!("{THREE}group.1=1:2:3\ngroup.2=3"),
+        &format!("{THREE}group.1=1:2:3:4"),
+    ];
+    expect![[r#"
         refused
         zoo.cfg line 7: server.3=c:2888:3888: the server is a participant but is not in any group (allowed: every participant in a group, or no groups)
-    "#]],
-    );
-    check(
-        &format!("{THREE}group.1=1:2:3\ngroup.2=3"),
-        expect![[r#"
         refused
         zoo.cfg line 9: group.2=3: server 3 is already in another group (allowed: group.G=N:N:..., each server in one group)
-    "#]],
-    );
-    check(
-        &format!("{THREE}group.1=1:2:3:4"),
-        expect![[r#"
         refused
         zoo.cfg line 8: group.1=1:2:3:4: server 4 is not a participant and has no weight (allowed: group.G=N:N:..., each server in one group)
-    "#]],
-    );
+    "#]].assert_eq(&cases.map(|lines| outcome(load(lines))).concat());
 }
 
 #[test]
@@ -190,54 +161,23 @@ fn an_ensemble_needs_tick_limits_and_a_server_id() {
         zoo.cfg line 4: syncLimit=x: not a whole number of ticks (allowed: 0 to 2147483647 ticks)
     "#]],
     );
-    for (my_id, expected) in [
-        (
-            "",
-            expect![[r#"
-            refused
-            /d/myid: "" is not a server id (allowed: the N of this server's server.N, and nothing else)
-        "#]],
-        ),
-        (
-            "one",
-            expect![[r#"
-            refused
-            /d/myid: "one" is not a server id (allowed: the N of this server's server.N, and nothing else)
-        "#]],
-        ),
-        (
-            "-1",
-            expect![[r#"
-            refused
-            /d/myid: "-1" is not a server id (allowed: the N of this server's server.N, and nothing else)
-        "#]],
-        ),
-        (
-            "4",
-            expect![[r#"
-            refused
-            /d/myid: this server's id is 4, but the configured servers are 1, 2, 3 (allowed: the N of this server's server.N, and nothing else)
-        "#]],
-        ),
-        (
-            "18446744073709551615",
-            expect![[r#"
-            refused
-            /d/myid: "18446744073709551615" is not a server id (allowed: the N of this server's server.N, and nothing else)
-        "#]],
-        ),
+    let error = |wrong| {
+        format!("/d/myid: {wrong} (allowed: the N of this server's server.N, and nothing else)")
+    };
+    for (my_id, wrong) in [
+        ("", r#""" is not a server id"#),
+        ("one", r#""one" is not a server id"#),
+        ("-1", r#""-1" is not a server id"#),
+        ("4", "this server's id is 4, but the configured servers are 1, 2, 3"),
+        ("18446744073709551615", r#""18446744073709551615" is not a server id"#),
     ] {
-        check_with(THREE, &[("/d/myid", my_id)], expected);
+        assert_refused(load_with(THREE, &[("/d/myid", my_id)]), &error(wrong));
     }
     let first_line = load_with(THREE, &[("/d/myid", " 2 \nmore")]).expect("valid").config;
     assert_eq!(first_line.ensemble.map(|ensemble| ensemble.me), Some(NodeId(2)));
     let unreadable = Sources::new().file("zoo.cfg", complete(THREE).as_bytes());
     let unreadable = unreadable.config_with_files(&|_| Err("permission denied".to_owned()));
-    expect![[r#"
-        refused
-        /d/myid: permission denied (allowed: the N of this server's server.N, and nothing else)
-    "#]]
-    .assert_eq(&outcome(unreadable));
+    assert_refused(unreadable, &error("permission denied"));
 }
 
 #[test]
@@ -341,28 +281,15 @@ fn server_ids_must_fit_into_session_ids() {
 
 #[test]
 fn no_two_servers_have_one_address() {
-    check(
-        &THREE.replace("=b:", "=A:"),
-        expect![[r#"
-        refused
-        zoo.cfg line 6: server.2=A:2888:3888: A:2888 is already an address of server 1 (allowed: server.N=host:port:port[:role][;[host:]port])
-    "#]],
-    );
-    check(
-        &THREE.replace("=c:2888:3888", "=b:1:2888"),
-        expect![[r#"
-        refused
-        zoo.cfg line 7: server.3=b:1:2888: b:2888 is already an address of server 2 (allowed: server.N=host:port:port[:role][;[host:]port])
-    "#]],
-    );
     let clients = "server.4=d:1:2;h:5\nserver.5=e:1:2;h:5\nserver.6=f:1:2;5\nserver.7=g:1:2;5";
-    check(
-        &format!("{THREE}{clients}"),
-        expect![[r#"
-        refused
-        zoo.cfg line 9: server.5=e:1:2;h:5: h:5 is already an address of server 4 (allowed: server.N=host:port:port[:role][;[host:]port])
-    "#]],
-    );
+    for (lines, entry, address, owner) in [
+        (THREE.replace("=b:", "=A:"), "line 6: server.2=A:2888:3888", "A:2888", 1),
+        (THREE.replace("=c:2888:3888", "=b:1:2888"), "line 7: server.3=b:1:2888", "b:2888", 2),
+        (format!("{THREE}{clients}"), "line 9: server.5=e:1:2;h:5", "h:5", 4),
+    ] {
+        let wrong = format!("{address} is already an address of server {owner}");
+        assert_refused(load(&lines), &format!("zoo.cfg {entry}: {wrong} {SERVER_LINE}"));
+    }
 }
 
 #[test]
@@ -394,65 +321,34 @@ fn dynamic_files_hold_the_servers() {
             zoo.cfg line 8: quorate.paxos.writeQuorum: there are 3 voters, so all of them must accept each write
         "#]],
     );
-    check_with(
-        lines,
-        &[("/d/myid", "1")],
-        expect![[r#"
+    let broken = [("/d/myid", "1"), (file, servers), ("zoo.cfg.dynamic.next", "server.1=a")];
+    let outcomes = [
+        load_with(lines, &[("/d/myid", "1")]),
+        load_with(&format!("{lines}server.1=a:1:2\ngroup.1=1\n"), &one(servers)),
+        load_with(lines, &one("server.1=a:1:2\nversion=5\nclientPort=7")),
+        load_with(lines, &one("# nothing")),
+        load_with(lines, &one("server.1=a\nserver.2=b:1:2\nbad=\\u1")),
+        load_with(lines, &one("server.1=a:1:2;7\nserver.2=b:1:2\nserver.3=c:1:2")),
+        load_with(lines, &broken),
+    ];
+    expect![[r#"
         refused
         zoo.cfg line 6: dynamicConfigFile=/c/zoo.cfg.dynamic.10000000a: no such file (allowed: a file with server.N)
-    "#]],
-    );
-    check_with(
-        &format!("{lines}server.1=a:1:2\ngroup.1=1\n"),
-        &one(servers),
-        expect![[r#"
         refused
         zoo.cfg line 7: server.1=a:1:2: dynamicConfigFile is set (allowed: server.1 in the file that dynamicConfigFile names)
         zoo.cfg line 8: group.1=1: dynamicConfigFile is set (allowed: group.1 in the file that dynamicConfigFile names)
-    "#]],
-    );
-    check_with(
-        lines,
-        &one("server.1=a:1:2\nversion=5\nclientPort=7"),
-        expect![[r#"
         refused
         /c/zoo.cfg.dynamic.10000000a line 2: version=5: the version belongs in the file name (allowed: server.N, group.G and weight.N)
         /c/zoo.cfg.dynamic.10000000a line 3: clientPort=7: not allowed in a dynamic configuration file (allowed: server.N, group.G and weight.N)
-    "#]],
-    );
-    check_with(
-        lines,
-        &one("# nothing"),
-        expect![[r#"
         refused
         zoo.cfg line 6: dynamicConfigFile=/c/zoo.cfg.dynamic.10000000a: the file names no servers (allowed: a file with server.N)
-    "#]],
-    );
-    check_with(
-        lines,
-        &one("server.1=a\nserver.2=b:1:2\nbad=\\u1"),
-        expect![[r#"
         refused
         /c/zoo.cfg.dynamic.10000000a line 3: malformed \uXXXX escape (allowed: \u with 4 hex digits, or \\ for a backslash)
-    "#]],
-    );
-    check_with(
-        lines,
-        &one("server.1=a:1:2;7\nserver.2=b:1:2\nserver.3=c:1:2"),
-        expect![[r#"
         refused
         /c/zoo.cfg.dynamic.10000000a line 1: server.1=a:1:2;7: clientPort says 0.0.0.0:2181 (allowed: the same client address in both, or in one of them only)
-    "#]],
-    );
-    let broken = [("/d/myid", "1"), (file, servers), ("zoo.cfg.dynamic.next", "server.1=a")];
-    check_with(
-        lines,
-        &broken,
-        expect![[r#"
         refused
         zoo.cfg.dynamic.next line 1: server.1=a: "a" is not host:port:port[:role][;[host:]port[;[host:]port]] (allowed: server.N=host:port:port[:role][;[host:]port])
-    "#]],
-    );
+    "#]].assert_eq(&outcomes.map(outcome).concat());
 }
 
 #[test]
@@ -472,51 +368,43 @@ fn invalid_peer_settings_are_refused() {
     );
 }
 
+/// The outcome for server 1 of three. `more` begins in line 8.
+fn member_outcome(more: &str) -> String {
+    let lines = "initLimit=10\nsyncLimit=5\nserver.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\n";
+    let text = complete(&format!("{lines}{more}"));
+    outcome(Sources::new().file("zoo.cfg", text.as_bytes()).my_id(1).config())
+}
+
 #[test]
 fn settings_unsupported_by_the_engine_are_reported() {
-    let lines = "initLimit=10\nsyncLimit=5\nserver.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\n";
-    let load = |more: &str| {
-        let text = complete(&format!("{lines}{more}"));
-        outcome(Sources::new().file("zoo.cfg", text.as_bytes()).my_id(1).config())
-    };
+    let cases = [
+        "engine=raft\nquorate.cluster=blue",
+        "engine=raft\ngroup.1=1:2:3",
+        "engine=raft\nobserverMasterPort=2191\nforceSync=no",
+        "quorate.cluster=blue",
+        "engine=paxos\nquorate.paxos.writeQuorum=3\nquorate.paxos.priority=7",
+        "engine=raft\nquorate.paxos.writeQuorum=3\nquorate.paxos.priority=7",
+        "engine=paxos\nquorate.paxos.writeQuorum=0",
+        "engine=paxos\nquorate.paxos.writeQuorum=4",
+    ];
     expect![[r#"
         accepted
-    "#]]
-    .assert_eq(&load("engine=raft\nquorate.cluster=blue"));
-    expect![[r#"
         refused
         zoo.cfg line 8: engine=raft: Raft uses majority quorums, but groups are configured (allowed: zab, or no group.G and weight.N)
-    "#]].assert_eq(&load("engine=raft\ngroup.1=1:2:3"));
-    expect![[r#"
         accepted
         zoo.cfg line 9: observerMasterPort: has no effect: with Raft observers replicate from the leader
         zoo.cfg line 10: forceSync: has no effect: Raft has its own journal, in segments of 64 MiB, and always syncs it
-    "#]].assert_eq(&load("engine=raft\nobserverMasterPort=2191\nforceSync=no"));
-    expect![[r#"
         accepted
         zoo.cfg line 8: quorate.cluster: has no effect: engine is zab
-    "#]]
-    .assert_eq(&load("quorate.cluster=blue"));
-    expect![[r#"
         accepted
-    "#]]
-    .assert_eq(&load("engine=paxos\nquorate.paxos.writeQuorum=3\nquorate.paxos.priority=7"));
-    expect![[r#"
         accepted
         zoo.cfg line 9: quorate.paxos.writeQuorum: has no effect: engine is raft
         zoo.cfg line 10: quorate.paxos.priority: has no effect: engine is raft
-    "#]]
-    .assert_eq(&load("engine=raft\nquorate.paxos.writeQuorum=3\nquorate.paxos.priority=7"));
-    expect![[r#"
         refused
         zoo.cfg line 9: quorate.paxos.writeQuorum=0: out of range (allowed: 1 to 2147483647)
-    "#]]
-    .assert_eq(&load("engine=paxos\nquorate.paxos.writeQuorum=0"));
-    expect![[r#"
         refused
         zoo.cfg line 9: quorate.paxos.writeQuorum=4: there are 3 voters (allowed: 1 to 3)
-    "#]]
-    .assert_eq(&load("engine=paxos\nquorate.paxos.writeQuorum=4"));
+    "#]].assert_eq(&cases.map(member_outcome).concat());
     check(
         "engine=raft",
         expect![[r#"
@@ -535,11 +423,8 @@ fn settings_unsupported_by_the_engine_are_reported() {
 
 #[test]
 fn udp_needs_a_valid_group_and_keys_if_peers_use_tls() {
-    let lines = "initLimit=10\nsyncLimit=5\nserver.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\n";
-    let load = |more: &str| {
-        let text = complete(&format!("{lines}engine=totem\nquorate.totem.transport={more}"));
-        outcome(Sources::new().file("zoo.cfg", text.as_bytes()).my_id(1).config())
-    };
+    let load =
+        |more: &str| member_outcome(&format!("engine=totem\nquorate.totem.transport={more}"));
     let tls =
         "udp\nsslQuorum=true\nssl.quorum.keyStore.location=/k\nssl.quorum.trustStore.location=/t";
     let outcomes = [

@@ -13,17 +13,8 @@ macro_rules! sample {
     };
 }
 
-/// Loads the file, with `others` available as additional files.
-fn load(file: &[u8], others: &[(&str, &[u8])]) -> Result<Loaded, Errors> {
-    let read = |path: &Path| {
-        let found = others.iter().find(|(name, _)| Path::new(name) == path);
-        Ok(found.map(|(_, bytes)| bytes.to_vec()))
-    };
-    Sources::new().file("zoo.cfg", file).config_with_files(&read)
-}
-
 fn load_as_server_1(file: &[u8]) -> Result<Loaded, Errors> {
-    load(file, &[("/var/lib/zookeeper/myid", b"1")])
+    load_files(file, &[("/var/lib/zookeeper/myid", b"1")])
 }
 
 fn members(result: Result<Loaded, Errors>) -> Membership {
@@ -34,10 +25,7 @@ fn members(result: Result<Loaded, Errors>) -> Membership {
 fn weights_need_no_other_line_when_each_is_checked() {
     let file = sample!("weights-without-standalone.cfg");
     let result = load_as_server_1(file);
-    expect![[r#"
-        accepted
-    "#]]
-    .assert_eq(&outcome(result.clone()));
+    assert_eq!(outcome(result.clone()), "accepted\n");
     let members = members(result);
     assert!(members.is_quorum([1]) && !members.is_quorum([2, 3]));
 
@@ -48,7 +36,7 @@ fn weights_need_no_other_line_when_each_is_checked() {
     let rest = format!("{}\ndynamicConfigFile=/c/d", rest.join("\n"));
     let files =
         [("/var/lib/zookeeper/myid", b"1".as_slice()), ("/c/d", &dynamic.join("\n").into_bytes())];
-    assert_eq!(self::members(load(rest.as_bytes(), &files)), members);
+    assert_eq!(self::members(load_files(rest.as_bytes(), &files)), members);
 }
 
 #[test]
@@ -73,12 +61,12 @@ fn duplicate_server_lines_are_accepted() {
         text.lines().filter(|line| Membership::is_key(line)).collect::<Vec<_>>().join("\n");
     let static_file = b"dataDir=/d\nclientPort=1\ninitLimit=5\nsyncLimit=5\ndynamicConfigFile=/c/d";
     let files = [("/d/myid", b"1".as_slice()), ("/c/d", dynamic.as_bytes())];
-    assert_eq!(members(load(static_file, &files)).servers().len(), 3);
+    assert_eq!(members(load_files(static_file, &files)).servers().len(), 3);
 }
 
 #[test]
 fn prefixed_keys_in_the_file_are_ignored_as_in_zookeeper() {
-    let result = load(sample!("prefixed-skipacl.cfg"), &[]);
+    let result = load_files(sample!("prefixed-skipacl.cfg"), &[]);
     expect![[r#"
         accepted
         zoo.cfg line 6: zookeeper.skipACL: has no effect: ZooKeeper adds that prefix to the keys of this file itself; write skipACL instead
@@ -102,7 +90,7 @@ fn prefixed_keys_in_the_file_are_ignored_as_in_zookeeper() {
 fn digest_algorithm_names_are_recognized() {
     let algorithm = |name: &str| {
         let text = String::from_utf8_lossy(sample!("digest-sha3.cfg")).replace("SHA3-256", name);
-        let loaded = load(text.as_bytes(), &[]).expect(name);
+        let loaded = load_files(text.as_bytes(), &[]).expect(name);
         assert_eq!(loaded.warnings, [], "{name}");
         loaded.config.auth.digest_algorithm
     };
@@ -120,7 +108,7 @@ fn invalid_ensemble_keys_do_not_stop_a_standalone_server() {
     expect![[r#"
         accepted
         zoo.cfg line 6: server.1: this is the only server listed, so it runs standalone; its peer ports stay closed
-    "#]].assert_eq(&outcome(load(sample!("ssl-quorum-alone.cfg"), &[])));
+    "#]].assert_eq(&outcome(load_files(sample!("ssl-quorum-alone.cfg"), &[])));
     let lines = "quorum.auth.enableSasl=true\noraclePath=/o\ncnxTimeout=x\n\
         leader.maxConcurrentSnapSyncs=0";
     check(
@@ -145,12 +133,12 @@ fn invalid_ensemble_keys_do_not_stop_a_standalone_server() {
         zoo.cfg line 8: quorum.auth.enableSasl=true: java.security.auth.login.config is not set (allowed: true with a JAAS file that has the section QuorumServer)
         zoo.cfg line 10: cnxTimeout=x: not a whole number of milliseconds (allowed: 1 to 2147483647 milliseconds)
         zoo.cfg line 11: leader.maxConcurrentSnapSyncs=0: out of range (allowed: 1 to 2147483647)
-    "#]].assert_eq(&outcome(load(ensemble.as_bytes(), &[("/d/myid", b"1")])));
+    "#]].assert_eq(&outcome(load_files(ensemble.as_bytes(), &[("/d/myid", b"1")])));
 }
 
 #[test]
 fn unparsable_numeric_properties_use_the_default() {
-    let result = load(sample!("properties-without-numbers.cfg"), &[]);
+    let result = load_files(sample!("properties-without-numbers.cfg"), &[]);
     expect![[r#"
         accepted
         zoo.cfg line 6: snapCount=: not a whole number, so it is treated as unset (default 100000)
@@ -193,25 +181,22 @@ fn a_backslash_that_joins_the_next_entry_is_named() {
     expect![[r#"
         refused
         zoo.cfg line 1: the backslash that ends line 1 joins line 2 to it (allowed: \\ for a backslash, / in a path, or no backslash at the end of the line)
-    "#]].assert_eq(&outcome(load(sample!("backslash-at-line-end.cfg"), &[])));
+    "#]].assert_eq(&outcome(load_files(sample!("backslash-at-line-end.cfg"), &[])));
     let with_comment = b"clientPort=1\ndataDir=C:\\zk\\\r\n# more\r\ntickTime=5\r\n";
     expect![[r#"
         refused
         zoo.cfg line 2: the backslash that ends line 2 joins line 3 to it (allowed: \\ for a backslash, / in a path, or no backslash at the end of the line)
-    "#]].assert_eq(&outcome(load(with_comment, &[])));
+    "#]].assert_eq(&outcome(load_files(with_comment, &[])));
     let meant =
         b"dataDir=\\\n  /var/lib/\\\n  zookeeper\nclientPort=1\n4lw.commands.whitelist=a,\\\n  b";
-    let config = load(meant, &[]).expect("valid").config;
+    let config = load_files(meant, &[]).expect("valid").config;
     assert_eq!(config.storage.data_dir, Path::new("/var/lib/zookeeper"));
 }
 
 #[test]
 fn files_of_windows_editors_are_read() {
-    let result = load(sample!("utf16le.cfg"), &[]);
-    expect![[r#"
-        accepted
-    "#]]
-    .assert_eq(&outcome(result.clone()));
+    let result = load_files(sample!("utf16le.cfg"), &[]);
+    assert_eq!(outcome(result.clone()), "accepted\n");
     assert_eq!(result.expect("valid").config.storage.data_dir, Path::new("/var/lib/zookeeper"));
 
     let ensemble =
@@ -219,13 +204,13 @@ fn files_of_windows_editors_are_read() {
         dynamicConfigFile=/c/d\n";
     for my_id in [sample!("myid-bom"), sample!("myid-utf16le")] {
         let files = [("/d/myid", my_id), ("/c/d", sample!("zoo.cfg.dynamic-utf16le"))];
-        assert_eq!(members(load(ensemble, &files)).servers().len(), 1);
+        assert_eq!(members(load_files(ensemble, &files)).servers().len(), 1);
     }
     let half = [("/d/myid", b"\xff\xfe1".as_slice()), ("/c/d", b"\xff\xfes\0e")];
     expect![[r#"
         refused
         /c/d: the file starts as UTF-16 but is not valid UTF-16 (allowed: a file that is entirely UTF-8 or UTF-16)
-    "#]].assert_eq(&outcome(load(ensemble, &half)));
+    "#]].assert_eq(&outcome(load_files(ensemble, &half)));
 }
 
 #[test]

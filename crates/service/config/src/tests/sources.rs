@@ -159,20 +159,11 @@ fn unknown_keys_are_accepted_with_one_warning_and_a_guess() {
 
 #[test]
 fn one_server_runs_alone_and_more_make_an_ensemble() {
-    check(
-        "server.1=localhost:2888:3888",
-        expect![[r#"
-        accepted
-        zoo.cfg line 3: server.1: this is the only server listed, so it runs standalone; its peer ports stay closed
-    "#]],
-    );
-    check(
-        "server.1=localhost:2888:3888:participant;[::]:2181",
-        expect![[r#"
-        accepted
-        zoo.cfg line 3: server.1: this is the only server listed, so it runs standalone; its peer ports stay closed
-    "#]],
-    );
+    for server in ["localhost:2888:3888", "localhost:2888:3888:participant;[::]:2181", "a:1:2;"] {
+        let expected = "accepted\nzoo.cfg line 3: server.1: this is the only server listed, so it \
+                        runs standalone; its peer ports stay closed\n";
+        assert_eq!(outcome(load_lines(&format!("server.1={server}"))), expected, "{server}");
+    }
     check(
         "server.1=localhost:2888:3888:observer",
         expect![[r#"
@@ -180,24 +171,17 @@ fn one_server_runs_alone_and_more_make_an_ensemble() {
             zoo.cfg line 3: server.1=localhost:2888:3888:observer: there are no participants (allowed: at least one participant)
         "#]],
     );
-    check(
-        "server.1=a:2888:3888\nserver.2=b:2888:3888\nserver.3=c:2888:3888",
-        expect![[r#"
-            refused
-            zoo.cfg: initLimit is not set (allowed: a number of ticks, such as initLimit=10)
-            zoo.cfg: syncLimit is not set (allowed: a number of ticks, such as syncLimit=5)
-            /d/myid: no such file, so this server does not know its id (allowed: the N of this server's server.N, and nothing else)
-        "#]],
-    );
-    check(
-        "server.1=a:2888:3888\nstandaloneEnabled=false",
-        expect![[r#"
-            refused
-            zoo.cfg: initLimit is not set (allowed: a number of ticks, such as initLimit=10)
-            zoo.cfg: syncLimit is not set (allowed: a number of ticks, such as syncLimit=5)
-            /d/myid: no such file, so this server does not know its id (allowed: the N of this server's server.N, and nothing else)
-        "#]],
-    );
+    for more in ["server.2=b:2888:3888\nserver.3=c:2888:3888", "standaloneEnabled=false"] {
+        check(
+            &format!("server.1=a:2888:3888\n{more}"),
+            expect![[r#"
+                refused
+                zoo.cfg: initLimit is not set (allowed: a number of ticks, such as initLimit=10)
+                zoo.cfg: syncLimit is not set (allowed: a number of ticks, such as syncLimit=5)
+                /d/myid: no such file, so this server does not know its id (allowed: the N of this server's server.N, and nothing else)
+            "#]],
+        );
+    }
     check(
         "server.1=a:2888:3888;2182",
         expect![[r#"
@@ -219,72 +203,19 @@ fn one_server_runs_alone_and_more_make_an_ensemble() {
 
 #[test]
 fn server_lines_are_read_strictly() {
-    for (line, expected) in [
-        (
-            "server.x=a:1:2",
-            expect![[r#"
-            refused
-            zoo.cfg line 3: server.x=a:1:2: "x" is not a server id (allowed: server.N=host:port:port[:role][;[host:]port])
-        "#]],
-        ),
-        (
-            "server.1=a",
-            expect![[r#"
-                refused
-                zoo.cfg line 3: server.1=a: "a" is not host:port:port[:role][;[host:]port[;[host:]port]] (allowed: server.N=host:port:port[:role][;[host:]port])
-            "#]],
-        ),
-        (
-            "server.1=a:1",
-            expect![[r#"
-                refused
-                zoo.cfg line 3: server.1=a:1: "a:1" is not host:port:port[:role][;[host:]port[;[host:]port]] (allowed: server.N=host:port:port[:role][;[host:]port])
-            "#]],
-        ),
-        (
-            "server.1=:1:2",
-            expect![[r#"
-                refused
-                zoo.cfg line 3: server.1=:1:2: ":1:2" is not host:port:port[:role][;[host:]port[;[host:]port]] (allowed: server.N=host:port:port[:role][;[host:]port])
-            "#]],
-        ),
-        (
-            "server.1=a:1:b",
-            expect![[r#"
-                refused
-                zoo.cfg line 3: server.1=a:1:b: "b" is not a port (allowed: server.N=host:port:port[:role][;[host:]port])
-            "#]],
-        ),
-        (
-            "server.1=a:1:2:leader",
-            expect![[r#"
-            refused
-            zoo.cfg line 3: server.1=a:1:2:leader: "leader" is neither participant nor observer (allowed: server.N=host:port:port[:role][;[host:]port])
-        "#]],
-        ),
-        (
-            "server.1=a:1:2:observer:x",
-            expect![[r#"
-                refused
-                zoo.cfg line 3: server.1=a:1:2:observer:x: "a:1:2:observer:x" is not host:port:port[:role][;[host:]port[;[host:]port]] (allowed: server.N=host:port:port[:role][;[host:]port])
-            "#]],
-        ),
-        (
-            "server.1=a:1:2;",
-            expect![[r#"
-                accepted
-                zoo.cfg line 3: server.1: this is the only server listed, so it runs standalone; its peer ports stay closed
-            "#]],
-        ),
-        (
-            "server.1=a:1:2;h:65536",
-            expect![[r#"
-                refused
-                zoo.cfg line 3: server.1=a:1:2;h:65536: 65536 is not a port: the range is 0 to 65535 (allowed: server.N=host:port:port[:role][;[host:]port])
-            "#]],
-        ),
+    let malformed =
+        |text| format!("{text:?} is not host:port:port[:role][;[host:]port[;[host:]port]]");
+    for (line, wrong) in [
+        ("server.x=a:1:2", r#""x" is not a server id"#),
+        ("server.1=a", &malformed("a")),
+        ("server.1=a:1", &malformed("a:1")),
+        ("server.1=:1:2", &malformed(":1:2")),
+        ("server.1=a:1:b", r#""b" is not a port"#),
+        ("server.1=a:1:2:leader", r#""leader" is neither participant nor observer"#),
+        ("server.1=a:1:2:observer:x", &malformed("a:1:2:observer:x")),
+        ("server.1=a:1:2;h:65536", "65536 is not a port: the range is 0 to 65535"),
     ] {
-        check(line, expected);
+        assert_refused(load_lines(line), &format!("zoo.cfg line 3: {line}: {wrong} {SERVER_LINE}"));
     }
 }
 
@@ -349,23 +280,18 @@ fn flags_are_properties_and_the_file_overrides_them() {
     assert_eq!(config.limits.frame_size_max_bytes, 4096);
     let alone = sources.option("snapCount", "7").config().expect("flags are valid").config;
     assert_eq!((alone.storage.snapshot_after_txns, alone.listen.port), (7, 2181));
-    expect![[r#"
-        accepted
-        JVM flags: zookeeper.snapCount=x: not a whole number, so it is treated as unset (default 100000)
-    "#]]
-    .assert_eq(&outcome(from_jvm_flags("-Dzookeeper.snapCount=x 'open").config()));
-    expect![[r#"
-        accepted
-        JVM flags: zookeeper.snapCount=x: not a whole number, so it is treated as unset (default 100000)
-    "#]]
-    .assert_eq(&outcome(from_jvm_flags("-Dzookeeper.snapCount=x").config()));
+    for flags in ["-Dzookeeper.snapCount=x 'open", "-Dzookeeper.snapCount=x"] {
+        let expected = "accepted\nJVM flags: zookeeper.snapCount=x: not a whole number, so it is \
+                        treated as unset (default 100000)\n";
+        assert_eq!(outcome(from_jvm_flags(flags).config()), expected, "{flags}");
+    }
 }
 
 #[test]
 fn secrets_are_never_shown() {
     let lines =
         "DigestAuthenticationProvider.superDigest=super:S3cret\nssl.keyStore.password=S3cret\n";
-    let loaded = parse("zoo.cfg", complete(lines).as_bytes()).expect("the file is valid");
+    let loaded = load_lines(lines).expect("the file is valid");
     assert!(!format!("{loaded:?}").contains("S3cret"));
     let digest = loaded.config.auth.super_digest.expect("it is set");
     assert_eq!(digest.reveal(), "super:S3cret");
