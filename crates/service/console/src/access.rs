@@ -64,7 +64,7 @@ impl Logins {
     pub(crate) fn client(&self, id: &Option<String>, servers: &Servers) -> Result<Client> {
         let mut logins = lock(&self.0);
         if id.is_none() {
-            logins.entry(None).or_insert_with(|| Login::new(ANONYMOUS, servers.builder()));
+            logins.entry(None).or_insert_with(|| Login::new(ANONYMOUS, servers.builder.clone()));
         }
         let expired = || FailureKind::LoginExpired.because("the login has expired: log in again");
         logins.get_mut(id).ok_or_else(expired)?.client()
@@ -125,7 +125,7 @@ pub(crate) async fn log_in(user: &User<'_>, wanted: LogIn) -> Result<LoggedIn> {
     if name.is_empty() || name.len() + password.len() > CREDENTIAL_BYTES_MAX {
         return Err(invalid("the user must not be empty, or exceed 4 KiB with the password"));
     }
-    let builder = user.servers()?.builder();
+    let builder = user.servers()?.builder.clone();
     let mut login = match scheme {
         Scheme::Digest => Login::new(
             &format!("digest:{name}"),

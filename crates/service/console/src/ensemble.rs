@@ -54,7 +54,10 @@ pub(crate) async fn poll(console: &Console) {
     let known = console.monitor.reports();
     let probe = |server: crate::servers::Server| {
         let before = known.iter().find(|(host, _)| *host == server.host).map(|(_, it)| it.clone());
-        async move { (server.host.clone(), probe::probe(&server, before).await) }
+        async move {
+            let report = probe::ask(&server, before.unwrap_or_default()).await;
+            (server.host, report.map_err(|error| error.to_string()))
+        }
     };
     let reports = servers.each(probe).await;
     let mut serving = reports.iter().flat_map(|(_, it)| it).filter(|it| it.status.role.is_some());

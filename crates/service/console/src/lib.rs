@@ -35,7 +35,6 @@ use std::sync::Arc;
 
 /// What a console shows, and what it allows.
 #[derive(Default)]
-#[allow(missing_debug_implementations)]
 pub struct Options {
     /// The ensemble.
     pub servers: Option<Servers>,
@@ -50,7 +49,6 @@ pub struct Options {
 }
 
 /// A console: its options, and what it remembers between calls.
-#[allow(missing_debug_implementations)]
 pub struct Console {
     options: Options,
     logins: access::Logins,

@@ -8,8 +8,8 @@ pub(crate) use keys::{end_session, key, keys, sessions, set_key};
 use crate::access::User;
 use crate::api::access::{FailureKind, Nothing};
 use crate::api::registry::{
-    AtAgent, Host, HostDetail, HostedInstance, Hosts, Instance, Named, Overrides, Reason,
-    ServiceDetail, Services, SetMaintenance, SetOverride,
+    AtAgent, Check, Host, HostDetail, HostedInstance, Hosts, Instance, Named, Overrides, Reason,
+    ServiceDetail, Services, SetMaintenance, SetOverride, Status,
 };
 use crate::failure::{Result, invalid};
 use crate::lock;
@@ -145,18 +145,16 @@ pub(crate) async fn set_override(user: &User<'_>, wanted: SetOverride) -> Result
 
 fn summarize(
     node: &Value,
-    checks: &[crate::api::registry::Check],
+    checks: &[Check],
     states: &SortedMap<String, &'static str>,
     own_agents: &SortedMap<String, usize>,
 ) -> Host {
     let name = text(&node["Node"]);
-    let fails =
-        |it: &&crate::api::registry::Check| it.status != crate::api::registry::Status::Passing;
     Host {
         address: text(&node["Address"]),
         state: states.get(&name).copied().unwrap_or("external").to_owned(),
         status: worst(checks),
-        failing_checks: checks.iter().filter(fails).count(),
+        failing_checks: checks.iter().filter(|it| it.status != Status::Passing).count(),
         is_in_maintenance: checks.iter().any(|it| is_maintenance(it) && it.instance.is_none()),
         own_agent: own_agents.get(&name).copied(),
         name,

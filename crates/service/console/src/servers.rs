@@ -12,14 +12,13 @@ use tokio::net::TcpStream;
 
 /// The client ports of an ensemble.
 #[derive(Clone)]
-#[allow(missing_debug_implementations)]
 pub struct Servers {
     pub(crate) text: String,
     pub(crate) connect: ConnectString,
     /// The servers' `jute.maxbuffer`. A server closes the connection if it receives a larger
     /// request.
     pub(crate) request_bytes_max: usize,
-    builder: Builder,
+    pub(crate) builder: Builder,
     tls: Option<Arc<tls::Client>>,
 }
 
@@ -52,10 +51,6 @@ impl Servers {
             .frame_size_max(request_bytes_max.max(RESPONSE_BYTES_MAX));
         let tls = properties.tls.clone().map(tls::Client::open).transpose()?.map(Arc::new);
         Ok(Servers { text: text.to_owned(), connect, request_bytes_max, builder, tls })
-    }
-
-    pub(crate) fn builder(&self) -> Builder {
-        self.builder.clone()
     }
 
     /// Runs `work` for all servers concurrently, so that a dead server does not delay the others.

@@ -25,12 +25,11 @@ pub struct TooLarge;
 /// # Errors
 /// If it is longer, or the client stops sending.
 pub async fn collect(
-    body: Body,
+    mut body: Body,
     bytes_max: usize,
     idle_max: Duration,
 ) -> Result<Vec<u8>, TooLarge> {
     let mut all = Vec::new();
-    let mut body = body;
     while let Some(bytes) = next(&mut body, idle_max).await {
         let bytes = bytes.map_err(|_| TooLarge)?;
         if all.len() + bytes.len() > bytes_max {

@@ -64,7 +64,7 @@ pub(crate) async fn begin(
             Speaks::Tls(server) => Some(server),
             Speaks::Both(server) => tls::detect(&socket).await?.then_some(server),
         };
-        let socket = Timed::new(socket, idle_max, seat.pulse());
+        let socket = Timed::new(socket, idle_max, seat.activity());
         io::Result::Ok(match server {
             None => (Box::new(socket) as Box<dyn Stream>, false),
             Some(server) => {
@@ -104,7 +104,7 @@ pub(crate) async fn serve(
             Box::new(tokio::io::join(Lenient::new(Cursor::new(unanswered).chain(rest)), writer));
     }
     let routes = TowerToHyperService::new(routes);
-    let at_work = seat.pulse();
+    let at_work = seat.activity();
     let client = peer.clone();
     let answer = service_fn(move |mut request: Request<Incoming>| {
         request.extensions_mut().insert(client.clone());

@@ -53,11 +53,11 @@ impl Port {
 
     /// What is unsafe about this port if other hosts can reach it.
     pub(crate) fn exposure(&self) -> Option<&'static str> {
-        match (&self.speaks, (self.access.tokens.is_some() || self.access.has_acl).then_some(())) {
+        match (&self.speaks, self.access.tokens.is_some() || self.access.has_acl) {
             (Speaks::Tls(server), _) if server.needs_client_certificate() => None,
-            (Speaks::Tls(_), Some(_)) => None,
-            (Speaks::Plain | Speaks::Both(_), Some(_)) => Some("and accepts tokens without TLS"),
-            (_, None) => Some("without authentication"),
+            (Speaks::Tls(_), true) => None,
+            (Speaks::Plain | Speaks::Both(_), true) => Some("and accepts tokens without TLS"),
+            (_, false) => Some("without authentication"),
         }
     }
 }

@@ -23,7 +23,7 @@ type Taken = SortedMap<usize, Arc<Activity>>;
 
 /// The activity of one connection.
 #[derive(Debug)]
-struct Activity {
+pub(crate) struct Activity {
     began: Instant,
     /// The time of the last traffic, in milliseconds after `began`.
     last_ms: AtomicU64,
@@ -38,10 +38,6 @@ pub(crate) struct Seat {
     seats: Arc<Seats>,
     place: Arc<Activity>,
 }
-
-/// Records a connection's activity.
-#[derive(Clone, Debug)]
-pub(crate) struct Pulse(Arc<Activity>);
 
 /// Marks a request as in progress until dropped.
 #[derive(Debug)]
@@ -82,8 +78,16 @@ impl Activity {
         u64::try_from(self.began.elapsed().as_millis()).unwrap_or(u64::MAX)
     }
 
-    fn moved(&self) {
+    /// Records that bytes were transferred.
+    pub(crate) fn moved(&self) {
         self.last_ms.store(self.now_ms(), Ordering::Relaxed);
+    }
+
+    /// Records that a request is in progress. A connection with a request in progress is not
+    /// evicted.
+    pub(crate) fn work(self: &Arc<Activity>) -> RequestGuard {
+        self.at_work.fetch_add(1, Ordering::Relaxed);
+        RequestGuard(Arc::clone(self))
     }
 
     fn is_silent(&self) -> bool {
@@ -98,28 +102,14 @@ impl Seat {
         self.place.given_up.notified().await;
     }
 
-    pub(crate) fn pulse(&self) -> Pulse {
-        Pulse(Arc::clone(&self.place))
+    pub(crate) fn activity(&self) -> Arc<Activity> {
+        Arc::clone(&self.place)
     }
 }
 
 impl Drop for Seat {
     fn drop(&mut self) {
         self.seats.lock().remove(&Arc::as_ptr(&self.place).addr());
-    }
-}
-
-impl Pulse {
-    /// Records that bytes were transferred.
-    pub(crate) fn moved(&self) {
-        self.0.moved();
-    }
-
-    /// Records that a request is in progress. A connection with a request in progress is not
-    /// evicted.
-    pub(crate) fn work(&self) -> RequestGuard {
-        self.0.at_work.fetch_add(1, Ordering::Relaxed);
-        RequestGuard(Arc::clone(&self.0))
     }
 }
 

@@ -2,10 +2,11 @@
 //!
 //! Reads need no timeout here: hyper has one for headers, and [`crate::Upload`] has one for bodies.
 
-use crate::seats::Pulse;
+use crate::seats::Activity;
 use std::future::Future;
 use std::io;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
@@ -16,14 +17,14 @@ use tokio::time::{Sleep, sleep};
 pub(crate) struct Timed<S> {
     socket: S,
     idle_max: Duration,
-    pulse: Pulse,
+    activity: Arc<Activity>,
     /// The timer that runs while a write is blocked.
     waiting: Option<Pin<Box<Sleep>>>,
 }
 
 impl<S> Timed<S> {
-    pub(crate) fn new(socket: S, idle_max: Duration, pulse: Pulse) -> Timed<S> {
-        Timed { socket, idle_max, pulse, waiting: None }
+    pub(crate) fn new(socket: S, idle_max: Duration, activity: Arc<Activity>) -> Timed<S> {
+        Timed { socket, idle_max, activity, waiting: None }
     }
 
     /// Turns a write that has been blocked for too long into an error.
@@ -33,16 +34,13 @@ impl<S> Timed<S> {
         result: Poll<io::Result<T>>,
     ) -> Poll<io::Result<T>> {
         if result.is_ready() {
-            self.pulse.moved();
+            self.activity.moved();
             self.waiting = None;
             return result;
         }
         let idle_max = self.idle_max;
         let waiting = self.waiting.get_or_insert_with(|| Box::pin(sleep(idle_max)));
-        match waiting.as_mut().poll(cx) {
-            Poll::Ready(()) => Poll::Ready(Err(io::ErrorKind::TimedOut.into())),
-            Poll::Pending => Poll::Pending,
-        }
+        waiting.as_mut().poll(cx).map(|()| Err(io::ErrorKind::TimedOut.into()))
     }
 }
 
@@ -55,7 +53,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Timed<S> {
         let timed = self.get_mut();
         let result = Pin::new(&mut timed.socket).poll_read(cx, buf);
         if result.is_ready() {
-            timed.pulse.moved();
+            timed.activity.moved();
         }
         result
     }

@@ -98,23 +98,19 @@ impl Web {
     }
 
     /// Closes all ports. Responses in flight get one second to complete.
-    pub fn stop(mut self) {
-        self.end();
+    pub fn stop(self) {
+        drop(self);
     }
+}
 
-    fn end(&mut self) {
+impl Drop for Web {
+    fn drop(&mut self) {
         self.stopping.send_replace(true);
         for thread in self.threads.drain(..) {
             if thread.join().is_err() {
                 tracing::error!("a thread of the HTTP ports panicked");
             }
         }
-    }
-}
-
-impl Drop for Web {
-    fn drop(&mut self) {
-        self.end();
     }
 }
 

@@ -59,12 +59,8 @@ impl Report {
     }
 }
 
-/// `before` is the response to the previous poll, if there was one.
-pub(super) async fn probe(server: &Server, before: Option<Report>) -> Result<Report, String> {
-    ask(server, before.unwrap_or_default()).await.map_err(|error| error.to_string())
-}
-
-async fn ask(server: &Server, before: Report) -> io::Result<Report> {
+/// `before` is the response to the previous poll, or the default if there was none.
+pub(super) async fn ask(server: &Server, before: Report) -> io::Result<Report> {
     let mut report = Report::default();
     // Avoid sending `qsts` to ZooKeeper, which logs a warning for an unknown word. The version in
     // `srvr` shows whether the server is Quorate. A server that is not serving does not report its
