@@ -36,8 +36,7 @@ impl Keyring {
         let Some(Key { mark, cipher, .. }) = keys.first() else { return message.to_vec() };
         let mut nonce = [0; NONCE];
         getrandom::fill(&mut nonce).expect("the system has random numbers");
-        let (label, of) = purpose.label();
-        let aad = [label, of].concat();
+        let aad = purpose.associated_data();
         let payload = Payload { msg: message, aad: &aad };
         let sealed = cipher.encrypt(&XNonce::from(nonce), payload).expect("no message is so long");
         [&mark[..], &nonce, &sealed].concat()
@@ -53,19 +52,18 @@ impl Keyring {
         let (mark, rest) = sealed.split_first_chunk::<MARK>()?;
         let (nonce, message) = rest.split_first_chunk::<NONCE>()?;
         let key = keys.iter().find(|key| key.mark == *mark)?;
-        let (label, of) = purpose.label();
-        let aad = [label, of].concat();
+        let aad = purpose.associated_data();
         key.cipher.decrypt(&XNonce::from(*nonce), Payload { msg: message, aad: &aad }).ok()
     }
 }
 
-impl<'a> Purpose<'a> {
-    fn label(self) -> (&'static [u8], &'a [u8]) {
+impl Purpose<'_> {
+    fn associated_data(self) -> Vec<u8> {
         match self {
-            Purpose::Datagram => (b"datagram", &[]),
-            Purpose::Question => (b"question", &[]),
-            Purpose::Letter => (b"letter", &[]),
-            Purpose::Answer(question) => (b"answer", &question[..question.len().min(UNIQUE)]),
+            Purpose::Datagram => b"datagram".to_vec(),
+            Purpose::Question => b"question".to_vec(),
+            Purpose::Letter => b"letter".to_vec(),
+            Purpose::Answer(request) => [b"answer", &request[..request.len().min(UNIQUE)]].concat(),
         }
     }
 }

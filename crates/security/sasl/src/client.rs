@@ -11,6 +11,7 @@
 use crate::digest::{Encoding, FIRST_USE, Proof, Service, Side, TOKEN_SIZE_MAX, hex};
 use crate::directives::{Directives, Malformed, put, put_quoted};
 use crate::password::Password;
+use ClientError::Misbehaved;
 use std::fmt::Debug;
 
 /// A client's name, and the credentials that prove it to servers.
@@ -116,18 +117,18 @@ impl Client {
     }
 
     fn prove(&mut self, challenge: &Directives<'_>) -> Result<Vec<u8>, ClientError> {
-        let only = |name, wrong| challenge.only(name).map_err(|Malformed| misbehaved(wrong));
-        let nonce = only("nonce", "it has two nonces")?.ok_or(misbehaved("it has no nonce"))?;
+        let only = |name, wrong| challenge.only(name).map_err(|Malformed| Misbehaved(wrong));
+        let nonce = only("nonce", "it has two nonces")?.ok_or(Misbehaved("it has no nonce"))?;
         let algorithm = only("algorithm", "it has two algorithms")?;
         if algorithm != Some(b"md5-sess") {
-            return Err(ClientError::Misbehaved("its algorithm is not md5-sess"));
+            return Err(Misbehaved("its algorithm is not md5-sess"));
         }
         let offered = only("qop", "it has two values of qop")?.unwrap_or(b"auth");
         if !offered.split(|byte| *byte == b',').any(|qop| qop.trim_ascii() == b"auth") {
-            return Err(ClientError::Misbehaved("it requires a SASL security layer"));
+            return Err(Misbehaved("it requires a SASL security layer"));
         }
         let realm = challenge.first("realm").map(std::str::from_utf8);
-        let realm = realm.transpose().map_err(|_| misbehaved("its realm is not valid UTF-8"))?;
+        let realm = realm.transpose().map_err(|_| Misbehaved("its realm is not valid UTF-8"))?;
         let uri = self.service.uri();
         let proof = Proof {
             user: &self.user,
@@ -162,26 +163,22 @@ impl Initiator for Client {
 
     fn step(&mut self, token: &[u8]) -> Result<Reply, ClientError> {
         if token.len() > TOKEN_SIZE_MAX {
-            return Err(ClientError::Misbehaved("it is too long"));
+            return Err(Misbehaved("it is too long"));
         }
         let directives = Directives::parse(token)
-            .map_err(|Malformed| misbehaved("it is not a list of directives"))?;
+            .map_err(|Malformed| Misbehaved("it is not a list of directives"))?;
         match std::mem::replace(&mut self.state, State::Over) {
             State::Begun => self.prove(&directives).map(Reply::Send),
             State::Proved { expected } => match directives.first("rspauth") {
                 Some(proof) if proof == expected.as_bytes() => Ok(Reply::Done),
                 Some(_) => Err(ClientError::Impostor),
-                None => Err(ClientError::Misbehaved("it has no rspauth")),
+                None => Err(Misbehaved("it has no rspauth")),
             },
-            State::Over => Err(ClientError::Misbehaved("authentication has already finished")),
+            State::Over => Err(Misbehaved("authentication has already finished")),
         }
     }
 
     fn refusal(&self) -> &'static str {
         "wrong username or password"
     }
-}
-
-fn misbehaved(why: &'static str) -> ClientError {
-    ClientError::Misbehaved(why)
 }

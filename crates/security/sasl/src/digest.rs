@@ -59,31 +59,19 @@ pub(crate) enum Encoding {
 impl Proof<'_> {
     /// Computes the proof as 32 hexadecimal digits.
     pub(crate) fn of(&self, side: Side, encoding: Encoding) -> String {
-        let mut secret = Md5::new();
-        secret.update(encoding.encode(self.user));
-        secret.update(":");
-        secret.update(encoding.encode(self.realm));
-        secret.update(":");
-        secret.update(encoding.encode(self.password));
-        let mut a1 = Md5::new();
-        a1.update(secret.finalize());
-        for part in [self.nonce, self.cnonce].into_iter().chain(self.authzid) {
-            a1.update(":");
-            a1.update(part);
-        }
-        let mut a2 = Md5::new();
-        a2.update(if side == Side::Client { "AUTHENTICATE:" } else { ":" });
-        a2.update(self.uri);
-        let mut proof = Md5::new();
-        proof.update(hex(&a1.finalize()));
-        proof.update(":");
-        proof.update(self.nonce);
-        proof.update(format!(":{FIRST_USE}:"));
-        proof.update(self.cnonce);
-        proof.update(":auth:");
-        proof.update(hex(&a2.finalize()));
-        hex(&proof.finalize())
+        let Proof { nonce, cnonce, uri, .. } = *self;
+        let texts = [self.user, self.realm, self.password].map(|text| encoding.encode(text));
+        let secret = md5(&[&texts[0], &texts[1], &texts[2]]);
+        let a1: Vec<&[u8]> = [&secret[..], nonce, cnonce].into_iter().chain(self.authzid).collect();
+        let method = if side == Side::Client { "AUTHENTICATE" } else { "" };
+        let (a1, a2) = (hex(&md5(&a1)), hex(&md5(&[method.as_bytes(), uri])));
+        hex(&md5(&[a1.as_bytes(), nonce, FIRST_USE.as_bytes(), cnonce, b"auth", a2.as_bytes()]))
     }
+}
+
+/// The digest of the parts, separated by colons.
+fn md5(parts: &[&[u8]]) -> [u8; 16] {
+    Md5::digest(parts.join(&b':')).into()
 }
 
 impl Encoding {
@@ -99,11 +87,7 @@ impl Encoding {
 }
 
 pub(crate) fn hex(bytes: &[u8]) -> String {
-    use std::fmt::Write as _;
-    bytes.iter().fold(String::with_capacity(2 * bytes.len()), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// The nonce count (`nc`). It is always 1, because each exchange has a new nonce.

@@ -3,11 +3,9 @@
 //! Source: RFC 2831, section 7.1. Like most implementations, this one accepts whitespace around
 //! names and values, and empty elements.
 
-use std::borrow::Cow;
-
 /// The directives of a token, in their order.
 #[derive(Debug)]
-pub(crate) struct Directives<'a>(Vec<(&'a [u8], Cow<'a, [u8]>)>);
+pub(crate) struct Directives<'a>(Vec<(&'a [u8], Vec<u8>)>);
 
 /// The token is not a valid list of directives.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,15 +50,15 @@ impl<'a> Directives<'a> {
 
     fn all(&self, name: &str) -> impl Iterator<Item = &[u8]> {
         let is_it = move |written: &[u8]| written.eq_ignore_ascii_case(name.as_bytes());
-        self.0.iter().filter(move |(written, _)| is_it(written)).map(|(_, value)| value.as_ref())
+        self.0.iter().filter(move |(written, _)| is_it(written)).map(|(_, value)| &value[..])
     }
 }
 
 /// Splits off the value at the start of the text. The remainder is empty or starts with a comma.
-fn value(text: &[u8]) -> Result<(Cow<'_, [u8]>, &[u8]), Malformed> {
+fn value(text: &[u8]) -> Result<(Vec<u8>, &[u8]), Malformed> {
     let Some(quoted) = text.strip_prefix(b"\"") else {
         let end = text.iter().position(|byte| *byte == b',').unwrap_or(text.len());
-        return Ok((Cow::Borrowed(text[..end].trim_ascii_end()), &text[end..]));
+        return Ok((text[..end].trim_ascii_end().to_vec(), &text[end..]));
     };
     let (value, rest) = unquote(quoted)?;
     let rest = rest.trim_ascii_start();
@@ -68,24 +66,13 @@ fn value(text: &[u8]) -> Result<(Cow<'_, [u8]>, &[u8]), Malformed> {
 }
 
 /// The unescaped text up to the closing quote, and the remainder after the quote.
-fn unquote(text: &[u8]) -> Result<(Cow<'_, [u8]>, &[u8]), Malformed> {
-    let mut value = Cow::Borrowed(&text[..0]);
-    let mut at = 0;
+fn unquote(text: &[u8]) -> Result<(Vec<u8>, &[u8]), Malformed> {
+    let (mut value, mut bytes) = (Vec::new(), text.iter());
     loop {
-        match text.get(at).ok_or(Malformed)? {
-            b'"' => return Ok((value, &text[at + 1..])),
-            b'\\' => {
-                let escaped = *text.get(at + 1).ok_or(Malformed)?;
-                value.to_mut().push(escaped);
-                at += 2;
-            }
-            byte => {
-                match &mut value {
-                    Cow::Borrowed(plain) => *plain = &text[..=at],
-                    Cow::Owned(unescaped) => unescaped.push(*byte),
-                }
-                at += 1;
-            }
+        match bytes.next().ok_or(Malformed)? {
+            b'"' => return Ok((value, bytes.as_slice())),
+            b'\\' => value.push(*bytes.next().ok_or(Malformed)?),
+            byte => value.push(*byte),
         }
     }
 }

@@ -48,20 +48,13 @@ pub(crate) fn take(inbound: &mut Vec<u8>) -> Result<Option<(Status, Vec<u8>)>, N
     if inbound.len() < HEAD_SIZE + size {
         return Ok(None);
     }
-    let rest = inbound.split_off(HEAD_SIZE + size);
-    let packet = std::mem::replace(inbound, rest);
-    Ok(Some((status, packet[HEAD_SIZE..].to_vec())))
+    Ok(Some((status, inbound.drain(..HEAD_SIZE + size).skip(HEAD_SIZE).collect())))
 }
 
 /// Encodes a packet.
 pub(crate) fn make(status: Status, token: &[u8]) -> Vec<u8> {
     let length = i32::try_from(token.len()).expect("tokens are short");
-    let mut packet = Vec::with_capacity(HEAD_SIZE + token.len());
-    packet.extend_from_slice(&MAGIC);
-    packet.extend_from_slice(&(status as i32).to_be_bytes());
-    packet.extend_from_slice(&length.to_be_bytes());
-    packet.extend_from_slice(token);
-    packet
+    [&MAGIC[..], &(status as i32).to_be_bytes(), &length.to_be_bytes(), token].concat()
 }
 
 const HEAD_SIZE: usize = 16;

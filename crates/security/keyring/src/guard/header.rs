@@ -67,11 +67,8 @@ impl Header {
         if bytes[..3] != *MAGIC || rest.len() < form.proof() {
             return None;
         }
-        let [mark, numbers @ ..] = bytes[4..].as_chunks::<4>().0 else { return None };
-        let number = |at: usize| {
-            let (high, low) = (numbers[2 * at], numbers[2 * at + 1]);
-            u64::from(u32::from_be_bytes(high)) << 32 | u64::from(u32::from_be_bytes(low))
-        };
+        let (mark, numbers) = bytes[4..].split_first_chunk::<MARK>()?;
+        let number = |at: usize| u64::from_be_bytes(numbers.as_chunks().0[at]);
         let start = Start { incarnation: number(1), salt: number(2) };
         Some(Header { form, mark: *mark, sender: NodeId(number(0)), start, counter: number(3) })
     }
