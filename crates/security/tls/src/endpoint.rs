@@ -124,7 +124,7 @@ impl ServerParts {
         })?;
         let trust = match options.client_auth {
             ClientAuth::None => None,
-            ClientAuth::Want | ClientAuth::Need => Some(trust(options, &provider)?),
+            ClientAuth::Want | ClientAuth::Need => Some(Trust::read(options, &provider)?),
         };
         let trusted = trust.as_ref().map_or(&[][..], |trust| &trust.certificates);
         Ok(ServerParts {
@@ -280,7 +280,7 @@ impl ClientSide {
 fn client_side(options: &Options) -> Result<ClientSide, Error> {
     let provider = provider(options)?;
     let identity = identity::read(options, &provider)?;
-    let trust = trust(options, &provider)?;
+    let trust = Trust::read(options, &provider)?;
     let verifier = Servers {
         trust: Arc::clone(&trust),
         checks_name: options.check_server_name,
@@ -299,13 +299,6 @@ fn client_side(options: &Options) -> Result<ClientSide, Error> {
     };
     config.resumption = Resumption::disabled();
     Ok(ClientSide { config: Arc::new(config), trust })
-}
-
-fn trust(options: &Options, provider: &Arc<CryptoProvider>) -> Result<Arc<Trust>, Error> {
-    Trust::read(options, provider)?.ok_or_else(|| {
-        let cause = "a trust store is required to verify the peer's certificate";
-        Error::Settings(cause.to_owned())
-    })
 }
 
 fn versions(options: &Options) -> Result<Vec<&'static SupportedProtocolVersion>, Error> {

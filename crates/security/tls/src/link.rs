@@ -1,6 +1,7 @@
 //! A certificate and the CA that signed it: one step of the path from a trust anchor to the peer's
 //! certificate.
 
+use crate::identity::parse;
 use crate::path;
 use crate::purpose::Purpose;
 use crate::signature::{Key, Method, Refusal};
@@ -8,7 +9,6 @@ use der::asn1::{AnyRef, BitStringRef};
 use der::{Decode, Encode, Sequence, Tag};
 use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use std::fmt;
-use x509_parser::prelude::{FromDer, X509Certificate};
 
 /// A certificate whose signature by this issuer has been verified.
 #[derive(Clone, Debug)]
@@ -52,8 +52,7 @@ impl Link {
     ) -> bool {
         let issuer = std::slice::from_ref(&self.issuer);
         path::find((delegate, &[]), issuer, Purpose::OcspResponder, now).is_ok()
-            && X509Certificate::from_der(delegate)
-                .is_ok_and(|(_, delegate)| signed.verify(delegate.public_key().raw).is_ok())
+            && parse(delegate).is_some_and(|it| signed.verify(it.public_key().raw).is_ok())
     }
 
     fn issuer_public_key(&self) -> der::Result<Vec<u8>> {

@@ -4,10 +4,11 @@
 //! subject's common name is used, which is all that `keytool` sets by default. A wildcard in a name
 //! matches part of a single label.
 
+use crate::identity::parse;
 use base::{Boxed, boxed};
 use rustls::CertificateError;
 use std::net::{IpAddr, ToSocketAddrs};
-use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
+use x509_parser::prelude::{GeneralName, X509Certificate};
 
 /// The identifiers of a host that are matched against a certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,8 +22,7 @@ pub(crate) struct Host {
 impl Host {
     /// Checks that an already trusted certificate belongs to this host.
     pub(crate) fn check(&self, certificate: &[u8]) -> Result<(), CertificateError> {
-        let parsed = X509Certificate::from_der(certificate);
-        let (_, certificate) = parsed.map_err(|_| CertificateError::BadEncoding)?;
+        let certificate = parse(certificate).ok_or(CertificateError::BadEncoding)?;
         if self.address.is_some_and(|address| has_address(&certificate, address))
             || self.name.as_ref().is_some_and(|name| has_name(&certificate, name))
         {
@@ -36,12 +36,10 @@ impl Host {
         &self,
         certificate: &[u8],
     ) -> Result<(), CertificateError> {
-        match X509Certificate::from_der(certificate) {
-            Ok((_, parsed)) if alternatives(&parsed).is_none() => {
-                Err(CertificateError::NotValidForName)
-            }
-            Ok(_) | Err(_) => self.check(certificate),
+        if parse(certificate).is_some_and(|parsed| alternatives(&parsed).is_none()) {
+            return Err(CertificateError::NotValidForName);
         }
+        self.check(certificate)
     }
 }
 

@@ -6,7 +6,7 @@ use rustls::{CertificateError, OtherError};
 use std::io;
 use std::sync::Arc;
 use x509_parser::prelude::{
-    FromDer, ParsedExtension, PolicyConstraints, X509Certificate, X509Extension, X509Version,
+    ParsedExtension, PolicyConstraints, X509Certificate, X509Extension, X509Version,
 };
 
 /// The role in which a certificate is presented.
@@ -97,7 +97,7 @@ pub(crate) fn check_peer(certificate: &[u8], purpose: Purpose) -> Result<(), Mis
 
 /// Whether a CA may sign revocation lists.
 pub(crate) fn signs_lists(certificate: &[u8]) -> bool {
-    X509Certificate::from_der(certificate).is_ok_and(|(_, parsed)| {
+    parse(certificate).is_some_and(|parsed| {
         parsed.key_usage().is_ok_and(|found| found.is_none_or(|it| it.value.crl_sign()))
     })
 }
@@ -157,8 +157,7 @@ pub(crate) fn named_issuers<'c>(
 
 /// Whether a CA may issue certificates for certain names only.
 pub(crate) fn has_name_constraints(certificate: &[u8]) -> bool {
-    X509Certificate::from_der(certificate)
-        .is_ok_and(|(_, parsed)| !matches!(parsed.name_constraints(), Ok(None)))
+    parse(certificate).is_some_and(|parsed| !matches!(parsed.name_constraints(), Ok(None)))
 }
 
 /// If a handshake error contains a [`Misuse`], replaces the error with the message of the `Misuse`.
@@ -178,8 +177,7 @@ fn check<E: Into<String>>(
     certificate: &[u8],
     rule: impl FnOnce(&X509Certificate<'_>) -> Result<(), E>,
 ) -> Result<(), Misuse> {
-    let (_, parsed) = X509Certificate::from_der(certificate)
-        .map_err(|_| Misuse::new(certificate, "cannot be read"))?;
+    let parsed = parse(certificate).ok_or_else(|| Misuse::new(certificate, "cannot be read"))?;
     rule(&parsed).map_err(|reason| Misuse::new(certificate, reason))
 }
 

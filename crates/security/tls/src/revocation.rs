@@ -67,11 +67,6 @@ pub(crate) enum Verdict {
     Unknown(String),
 }
 
-/// Why a certificate is rejected, as a message for the operator.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-struct Refusal(String);
-
 impl Revocation {
     /// Starts the thread that performs the queries.
     pub(crate) fn start(
@@ -239,7 +234,7 @@ fn uri<'a>(name: &GeneralName<'a>) -> Option<&'a str> {
 }
 
 fn refusal(cause: String) -> io::Error {
-    io::Error::new(io::ErrorKind::PermissionDenied, Refusal(cause))
+    io::Error::new(io::ErrorKind::PermissionDenied, cause)
 }
 
 /// How long a handshake waits for all revocation checks. Ensemble members abandon a connection

@@ -5,15 +5,15 @@
 //! exactly. Java follows RFC 2253: only a few attributes have keywords, and all others are written
 //! in hex.
 
+use crate::identity::parse;
 use rustls::pki_types::CertificateDer;
-use x509_parser::prelude::{AttributeTypeAndValue, FromDer, X509Certificate, X509Name};
+use x509_parser::prelude::{AttributeTypeAndValue, X509Name};
 
 /// The subject of a certificate in Java's format, such as `CN=client,O=Example`; `None` if it
 /// cannot be parsed.
 #[must_use]
 pub fn subject(certificate: &CertificateDer<'_>) -> Option<String> {
-    let (_, certificate) = X509Certificate::from_der(certificate).ok()?;
-    Some(shown(certificate.subject()))
+    Some(shown(parse(certificate)?.subject()))
 }
 
 fn shown(name: &X509Name<'_>) -> String {

@@ -44,12 +44,15 @@ pub(crate) struct Trust {
 }
 
 impl Trust {
-    /// Reads the files; `None` if there is no trust store.
+    /// Reads the trust store and the revocation lists.
     pub(crate) fn read(
         options: &Options,
         provider: &Arc<CryptoProvider>,
-    ) -> Result<Option<Arc<Trust>>, Error> {
-        let Some(store) = &options.trust_store else { return Ok(None) };
+    ) -> Result<Arc<Trust>, Error> {
+        let Some(store) = &options.trust_store else {
+            let cause = "a trust store is required to verify the peer's certificate";
+            return Err(Error::Settings(cause.to_owned()));
+        };
         let certificates = store::read(store)?.trusted;
         // A certificate that cannot be parsed is skipped, without affecting the others.
         let [mut all, mut roots] = [(); 2].map(|()| RootCertStore::empty());
@@ -67,14 +70,14 @@ impl Trust {
                 (Vec::new(), Some(revocation(&roots, provider, online, lists)?))
             }
         };
-        Ok(Some(Arc::new(Trust {
+        Ok(Arc::new(Trust {
             certificates,
             subjects: all.subjects(),
             roots,
             lists,
             revocation,
             warned_of_issuer: Once::new(),
-        })))
+        }))
     }
 
     /// Verifies the certificate of a peer, and its host name if `host` is given.

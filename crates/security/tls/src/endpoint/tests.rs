@@ -55,6 +55,10 @@ impl TestCa {
     }
 }
 
+fn expire(params: &mut CertificateParams) {
+    (params.not_before, params.not_after) = (date_time_ymd(2001, 1, 1), date_time_ymd(2002, 1, 1));
+}
+
 fn testdata(name: &str) -> Option<Store> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata").join(name);
     Some(Store { password: Password::Text("quorate".to_owned()), ..Store::at(path) })
@@ -112,16 +116,9 @@ async fn client_without_a_valid_certificate_gets_an_alert() {
         let server = Options { client_auth, ..server.clone() };
         check(server, none.clone(), "zk1.example", OK).await;
     }
-    let expired = authority.sign(&["expired"], |params| {
-        (params.not_before, params.not_after) =
-            (date_time_ymd(2001, 1, 1), date_time_ymd(2002, 1, 1));
-    });
-    let client = authority.options(Some(expired));
-    let (ours, theirs) = {
-        let (server, client) =
-            (Server::open(server.clone()).unwrap(), Client::open(client).unwrap());
-        meet(&server, &client, "zk1.example").await
-    };
+    let expired = authority.sign(&["expired"], expire);
+    let client = Client::open(authority.options(Some(expired))).unwrap();
+    let (ours, theirs) = meet(&Server::open(server.clone()).unwrap(), &client, "zk1.example").await;
     assert!(ours.starts_with("invalid peer certificate: certificate expired"), "{ours}");
     assert_eq!(theirs, "received fatal alert: CertificateExpired");
     let stranger = TestCa::new("stranger");
@@ -188,10 +185,7 @@ async fn keytool_stores_work_without_a_ca() {
 #[tokio::test]
 async fn expired_certificate_in_the_trust_store_is_accepted() {
     let authority = TestCa::new("authority");
-    let expired = authority.sign(&["expired"], |params| {
-        (params.not_before, params.not_after) =
-            (date_time_ymd(2001, 1, 1), date_time_ymd(2002, 1, 1));
-    });
+    let expired = authority.sign(&["expired"], expire);
     let (key_store, trust_store) = (Some(expired.clone()), Some(expired));
     let options = Options { key_store, trust_store, ..Options::default() };
     check(options.clone(), options, "expired", OK).await;

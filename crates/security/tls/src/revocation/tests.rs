@@ -200,9 +200,7 @@ proptest! {
             assert_ne!(evaluate(question, &damaged), Ok(Verdict::Good));
         });
     }
-}
 
-proptest! {
     #[test]
     fn corrupt_crl_never_reports_good(at in any::<prop::sample::Index>(), bit in 0..8) {
         thread_local! {

@@ -115,9 +115,7 @@ proptest! {
         let _ = pem::read(&bytes, &password);
         let _ = pkcs12::read(&bytes, &password);
     }
-}
 
-proptest! {
     #[test]
     fn pem_blocks_are_found_between_any_text(
         contents: Vec<Vec<u8>>,
