@@ -10,7 +10,7 @@ mod front;
 use crate::ensemble::Ensemble;
 use crate::partitions::config;
 use crate::servers::Kind;
-use crate::signals::signal;
+use crate::signals::{KilledOnDrop, signal};
 use anyhow::{Context, Result, bail, ensure};
 use base::Rng;
 use databases::{Kind as Software, Server};
@@ -22,7 +22,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
@@ -64,10 +64,10 @@ struct TransferStatus {
 
 /// The processes of a bank.
 struct Bank {
+    tellers: Vec<KilledOnDrop>,
     postgres: Server,
     mariadb: Server,
     ensemble: Ensemble,
-    tellers: Vec<Child>,
     /// The Rust teller program. Python tellers use `front` instead.
     program: std::path::PathBuf,
     front: Option<Front>,
@@ -103,10 +103,7 @@ pub fn run(tellers: Tellers<'_>, time: Duration, seed: u64) -> Result<Report> {
     // to succeed eventually.
     thread::sleep(Duration::from_secs(1));
     let calm = Instant::now();
-    for mut teller in std::mem::take(&mut bank.tellers) {
-        teller.kill()?;
-        teller.wait()?;
-    }
+    bank.tellers.clear();
     let recovered =
         bank.front.as_ref().map_or_else(|| bank.recover(), |front| front.recover(RECOVERY_MAX));
     let recovery = calm.elapsed();
@@ -161,7 +158,7 @@ impl Bank {
         addresses.collect::<Vec<_>>().join(",")
     }
 
-    fn spawn_teller(&mut self) -> Result<Child> {
+    fn spawn_teller(&mut self) -> Result<KilledOnDrop> {
         self.hired += 1;
         let mut teller = Command::new(&self.program);
         teller.args(["--teller", &self.hired.to_string(), &self.servers()]);
@@ -181,7 +178,7 @@ impl Bank {
                 }
             }
         });
-        Ok(teller)
+        Ok(KilledOnDrop(teller))
     }
 
     /// Kills or briefly pauses one process. The process is running again when this function
@@ -332,15 +329,6 @@ pub async fn run_teller(number: u64, servers: &str, postgres: &str, mariadb: &st
         }
     }
     Ok(())
-}
-
-impl Drop for Bank {
-    fn drop(&mut self) {
-        for teller in &mut self.tellers {
-            let _ = teller.kill();
-            let _ = teller.wait();
-        }
-    }
 }
 
 impl fmt::Display for Report {

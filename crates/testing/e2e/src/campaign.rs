@@ -253,10 +253,8 @@ impl Campaign {
         let mut pair = None;
         let mut start_error = None;
         let small = shrink(from, SHRINK_ATTEMPTS, |candidate| {
-            let started = match pair.take() {
-                Some(pair) => Ok(pair),
-                None => Pair::start(&self.kinds, &profile.config()),
-            };
+            let started =
+                pair.take().map_or_else(|| Pair::start(&self.kinds, &profile.config()), Ok);
             let mut running = match started {
                 Ok(running) => running,
                 Err(error) => {

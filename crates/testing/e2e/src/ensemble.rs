@@ -85,9 +85,7 @@ impl Ensemble {
     /// # Errors
     /// If a directory cannot be made, or no port is free.
     pub fn new(kinds: &[Kind], config: Config) -> Result<Ensemble> {
-        let roles: Vec<_> =
-            kinds.iter().map(|kind| (kind.clone(), PeerType::Participant)).collect();
-        Ensemble::with_roles(&roles, config)
+        Ensemble::with_roles(&voters(kinds), config)
     }
 
     /// Prepares an ensemble of voters and observers. No member runs yet.
@@ -104,9 +102,7 @@ impl Ensemble {
     /// If a directory cannot be made, or no port is free.
     pub fn in_spaces(kinds: &[Kind], config: Config, spaces: &[Space]) -> Result<Ensemble> {
         ensure!(kinds.len() == spaces.len(), "{} spaces for {}", spaces.len(), kinds.len());
-        let roles: Vec<_> =
-            kinds.iter().map(|kind| (kind.clone(), PeerType::Participant)).collect();
-        Ensemble::prepare(&roles, config, spaces)
+        Ensemble::prepare(&voters(kinds), config, spaces)
     }
 
     fn prepare(members: &[(Kind, PeerType)], config: Config, spaces: &[Space]) -> Result<Ensemble> {
@@ -202,8 +198,7 @@ impl Ensemble {
         waking::starts(self.address(n), kind);
         let mut command = self.command(n)?;
         command.arg(&path).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-        let flags: String = self.config.properties.iter().map(|p| format!("-D{p} ")).collect();
-        command.env("SERVER_JVMFLAGS", flags).env("REFERENCE_LOG", "info");
+        command.env("SERVER_JVMFLAGS", self.config.jvm_flags()).env("REFERENCE_LOG", "info");
         command.envs(self.members[n].variables.iter().cloned());
         let spawn = move || Ok(command.spawn()?);
         let child = self.inside(n, spawn).with_context(|| format!("cannot start {kind}"))?;
@@ -242,8 +237,8 @@ impl Ensemble {
     /// If it does not exit in time, or if it is a Quorate server and exits with an error.
     pub fn stop(&mut self, n: usize) -> Result<()> {
         match std::mem::replace(&mut self.members[n].process, Process::Down) {
-            Process::Running(child) => {
-                let status = terminate(child).with_context(|| format!("member {}", n + 1))?;
+            Process::Running(mut child) => {
+                let status = terminate(&mut child).with_context(|| format!("member {}", n + 1))?;
                 let is_well = status.success() || !self.kind(n).is_ours();
                 ensure!(is_well, "member {} ends with {status}", n + 1);
                 Ok(())
@@ -439,6 +434,10 @@ impl Ensemble {
     pub fn log_path(&self, n: usize) -> PathBuf {
         self.directory.path().join(format!("{}.log", n + 1))
     }
+}
+
+fn voters(kinds: &[Kind]) -> Vec<(Kind, PeerType)> {
+    kinds.iter().map(|kind| (kind.clone(), PeerType::Participant)).collect()
 }
 
 impl EnsembleMember {

@@ -6,8 +6,7 @@
 
 use crate::ensemble::Ensemble;
 use crate::generate::Dialect;
-use crate::load::Load;
-use crate::play::SUPER_DIGEST;
+use crate::load::{self, Load};
 use crate::servers::{Config, Kind};
 use anyhow::{Context, Result};
 use base::Rng;
@@ -63,21 +62,13 @@ const ALONE_TIME: Duration = Duration::from_millis(100);
 /// in the leader's memory. In the other cases it is too far behind for that.
 #[must_use]
 pub fn config() -> Config {
-    let lines = [
+    load::config(&[
         "tickTime=500",
         "initLimit=20",
         "syncLimit=4",
-        "maxSessionTimeout=120000",
-        "maxClientCnxns=0",
-        "4lw.commands.whitelist=*",
-        "extendedTypesEnabled=true",
-        "preAllocSize=64",
         "snapCount=1500",
         "commitLogCount=6000",
-        SUPER_DIGEST,
-    ];
-    let properties = vec!["znode.container.checkIntervalMs=86400000".to_owned()];
-    Config { lines: lines.map(str::to_owned).into(), properties }
+    ])
 }
 
 /// Like [`config`], for ensembles whose members all run the same kind of server. With Raft the
@@ -115,13 +106,10 @@ impl Campaign {
         let ours =
             members.iter().all(|(kind, _)| kind.is_ours()) && kinds.iter().all(Kind::is_ours);
         let dialect = if ours { Dialect::Since39 } else { Dialect::Since38 };
-        let started = ensemble
+        let load = ensemble
             .start_led_by_last_voter()
-            .and_then(|()| Load::start(ensemble.address(0), rng.next_u64(), WORKERS, dialect));
-        let load = match started {
-            Ok(load) => load,
-            Err(error) => return Err(error.context(kept_logs(&ensemble))),
-        };
+            .and_then(|()| Load::start(ensemble.address(0), rng.next_u64(), WORKERS, dialect))
+            .with_context(|| ensemble.keep_logs())?;
         Ok(Campaign { ensemble, load, happened: Vec::new(), kinds: kinds.to_vec(), rng })
     }
 
@@ -215,7 +203,7 @@ impl Campaign {
 
     fn history(&self) -> String {
         let happened: Vec<String> = self.happened.iter().map(ToString::to_string).collect();
-        format!("{}; {}", kept_logs(&self.ensemble), happened.join(", "))
+        format!("{}; {}", self.ensemble.keep_logs(), happened.join(", "))
     }
 }
 
@@ -240,11 +228,4 @@ fn leave_behind(ensemble: &mut Ensemble, n: usize) -> Result<()> {
     thread::sleep(ALONE_TIME);
     ensemble.kill(n)?;
     others.iter().try_for_each(|other| ensemble.start(*other))
-}
-
-fn kept_logs(ensemble: &Ensemble) -> String {
-    match ensemble.keep_logs() {
-        Ok(path) => format!("the members' logs are in {}", path.display()),
-        Err(error) => format!("no logs: {error}"),
-    }
 }

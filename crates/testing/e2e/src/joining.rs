@@ -8,7 +8,7 @@
 use crate::ensemble::Ensemble;
 use crate::load::{create, creation};
 use crate::play::Client;
-use crate::program::{Hello, Request};
+use crate::program::Request;
 use crate::servers::{Config, Kind};
 use crate::tree;
 use crate::writers::{Pace, Writer};
@@ -18,7 +18,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
-use wire::OpCode;
 
 /// The size of the tree and of the load.
 #[derive(Clone, Copy, Debug)]
@@ -97,8 +96,7 @@ pub fn join(kind: &Kind, config: Config, plan: Plan) -> Result<Joined> {
 }
 
 fn fill(ensemble: &Ensemble, nodes: usize) -> Result<()> {
-    let mut client = Client::default();
-    client.connect(ensemble.address(0), &Hello::new_session(), &[])?;
+    let mut client = Client::open(ensemble.address(0))?;
     create(&mut client, PATH, "")?;
     let data = "x".repeat(100);
     for parent in 0..nodes.div_ceil(SIBLINGS) {
@@ -109,7 +107,7 @@ fn fill(ensemble: &Ensemble, nodes: usize) -> Result<()> {
         let replies = tree::answers(&mut client, &requests)?;
         ensure!(replies.iter().all(|(header, _)| header.err == 0), "{parent} lacks children");
     }
-    client.exchange_to_end(&[Request::new(OpCode::CloseSession, Vec::new())])?;
+    client.close()?;
     Ok(())
 }
 

@@ -1,20 +1,14 @@
 //! Probes members through their ports: which members listen, and which grant sessions.
 
 use crate::play::Client;
-use crate::program::{Hello, Request};
 use std::fs;
 use std::net::SocketAddr;
-use wire::OpCode;
 
 /// Whether the server grants a session. If it does, the session is closed again.
 pub(crate) fn serves(address: SocketAddr) -> bool {
-    let mut client = Client::default();
-    let opened = client.connect(address, &Hello::new_session(), &[]).is_ok();
-    let serves = opened && client.is_connected();
-    if serves {
-        let _ = client.exchange_to_end(&[Request::new(OpCode::CloseSession, Vec::new())]);
-    }
-    serves
+    let Ok(mut client) = Client::open(address) else { return false };
+    let _ = client.close();
+    true
 }
 
 /// The state of a listening socket in the kernel's tables.

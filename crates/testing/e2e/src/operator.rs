@@ -2,14 +2,13 @@
 
 use crate::ensemble::{Ensemble, SERVE_TIME_MAX};
 use crate::play::Client;
-use crate::program::{Hello, Request, Value};
+use crate::program::Request;
 use crate::{load, raw, tree};
 use anyhow::{Context, Result, ensure};
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
-use wire::OpCode;
 
 /// Polls until `is_done` holds. An error counts as "not yet".
 ///
@@ -25,6 +24,20 @@ pub fn wait_until(what: &str, mut is_done: impl FnMut() -> Result<bool>) -> Resu
         ensure!(Instant::now() < deadline, "timed out waiting until {what}: {last:?}");
         std::thread::sleep(POLL_INTERVAL);
     }
+}
+
+/// Like [`wait_until`], but with a given time limit. An error from `is_done` ends the wait.
+pub fn wait_within(
+    limit: Duration,
+    what: &str,
+    mut is_done: impl FnMut() -> Result<bool>,
+) -> Result<()> {
+    let deadline = Instant::now() + limit;
+    while !is_done()? {
+        ensure!(Instant::now() < deadline, "timed out waiting until {what}");
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    Ok(())
 }
 
 /// Copies a directory with everything in it.
@@ -50,12 +63,10 @@ pub fn create(address: SocketAddr, path: &str) -> Result<()> {
 }
 
 fn in_session<T>(address: SocketAddr, work: impl FnOnce(&mut Client) -> Result<T>) -> Result<T> {
-    let mut client = Client::default();
-    client.connect(address, &Hello::new_session(), &[])?;
-    ensure!(client.is_connected(), "{address} grants no session");
+    let mut client = Client::open(address)?;
     let result = work(&mut client)?;
     // If closing the session fails, the session expires by itself.
-    let _ = client.exchange_to_end(&[Request::new(OpCode::CloseSession, Vec::new())]);
+    let _ = client.close();
     Ok(result)
 }
 
@@ -75,7 +86,7 @@ impl Ensemble {
     /// If the member does not answer.
     pub fn paths(&self, n: usize) -> Result<Vec<String>> {
         in_session(self.address(n), |client| {
-            tree::answers(client, &[Request::new(OpCode::Sync, vec![Value::Text("/".into())])])?;
+            client.ask(Request::sync("/"))?;
             let is_own = |path: &String| path != "/" && !path.starts_with("/zookeeper");
             Ok(tree::read(client)?.into_keys().filter(is_own).collect())
         })
@@ -97,14 +108,26 @@ impl Ensemble {
         Ok(())
     }
 
+    /// Checks that each of the `others` has the same tree as member `n`, after a sync.
+    pub fn check_trees(&self, n: usize, others: impl IntoIterator<Item = usize>) -> Result<()> {
+        let read = |n: usize| -> Result<tree::Tree> {
+            let mut tree = load::read_synced_tree(self.address(n))?;
+            tree.remove(load::OWN_NODE).context("no configuration")?;
+            Ok(tree)
+        };
+        let first = read(n).with_context(|| format!("member {}", n + 1))?;
+        others.into_iter().try_for_each(|other| {
+            let compared = read(other).and_then(|tree| tree::check_equal(&first, &tree));
+            compared.with_context(|| format!("member {}", other + 1))
+        })
+    }
+
     /// The value of a metric in the `mntr` output of member `n`. `name` omits the prefix `zk_`.
     ///
     /// # Errors
     /// If there is no such line.
     pub fn metric(&self, n: usize, name: &str) -> Result<String> {
-        let reply = raw::word(self.address(n), "mntr")?;
-        let value = reply.lines().find_map(|line| line.strip_prefix(&format!("zk_{name}\t")));
-        Ok(value.with_context(|| format!("member {} shows no {name}", n + 1))?.to_owned())
+        raw::field(self.address(n), "mntr", &format!("zk_{name}\t"))
     }
 
     /// The ids of the participants in the `conf` output of member `n`.

@@ -5,7 +5,6 @@ use crate::ensemble::Ensemble;
 use crate::load::create;
 use crate::network::Network;
 use crate::play::Client;
-use crate::program::Hello;
 use crate::servers::{Config, Kind};
 use crate::writers::{Pace, Writer};
 use anyhow::Result;
@@ -29,11 +28,7 @@ pub fn outage(kind: &Kind, config: Config, damage: Damage) -> Result<Duration> {
     let leader = ensemble.wait_for_leader()?;
     let hub = (leader + 1) % kinds.len();
     let address = ensemble.address(hub);
-    ensemble.inside(hub, || {
-        let mut setup = Client::default();
-        setup.connect(address, &Hello::new_session(), &[])?;
-        create(&mut setup, PATH, "")
-    })?;
+    ensemble.inside(hub, || create(&mut Client::open(address)?, PATH, ""))?;
     let stop = Arc::new(AtomicBool::new(false));
     let start = |n| Writer::start(&ensemble, n, PATH, Pace::Every(INTERVAL), Arc::clone(&stop));
     let writers: Vec<Writer> = (0..kinds.len()).map(start).collect();

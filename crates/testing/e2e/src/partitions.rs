@@ -124,7 +124,7 @@ const OVERTIME: u32 = 4;
 /// catching up.
 #[must_use]
 pub fn config() -> Config {
-    let lines = [
+    Config::of(&[
         "tickTime=200",
         "initLimit=25",
         "syncLimit=5",
@@ -134,8 +134,7 @@ pub fn config() -> Config {
         "preAllocSize=64",
         "snapCount=3000",
         "commitLogCount=2000",
-    ];
-    Config { lines: lines.map(str::to_owned).into(), properties: Vec::new() }
+    ])
 }
 
 /// The members, their network, and the faults so far.
@@ -256,11 +255,7 @@ impl Campaign {
 
     fn describe(&self, plan: &Plan) -> String {
         let faults: Vec<String> = self.faults.iter().map(ToString::to_string).collect();
-        let logs = self.ensemble.keep_logs().map_or_else(
-            |error| format!("no logs: {error}"),
-            |path| format!("the members' logs are in {}", path.display()),
-        );
-        format!("seed {}; {logs}; {}", plan.seed, faults.join(", "))
+        format!("seed {}; {}; {}", plan.seed, self.ensemble.keep_logs(), faults.join(", "))
     }
 }
 

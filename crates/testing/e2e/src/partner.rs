@@ -2,16 +2,17 @@
 //! programs read commands from stdin and report results on stdout.
 
 use crate::servers::{Server, cache};
+use crate::signals::KilledOnDrop;
 use anyhow::{Context, Result, ensure};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use std::io::{BufRead, BufReader, Write};
-use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
+use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 use tempfile::NamedTempFile;
 
 /// A program that runs until its stdin is closed. It is killed on drop.
 pub struct Partner {
     /// The process.
-    pub process: Child,
+    pub process: KilledOnDrop,
     input: Option<ChildStdin>,
     /// The program's stdout, or `None` once a listener thread has taken it.
     output: Option<BufReader<ChildStdout>>,
@@ -23,7 +24,7 @@ impl Partner {
     /// Starts any command.
     pub fn start(mut command: Command) -> Result<Partner> {
         command.stdin(Stdio::piped()).stdout(Stdio::piped());
-        let mut process = command.spawn().with_context(|| format!("{command:?}"))?;
+        let mut process = KilledOnDrop(command.spawn().with_context(|| format!("{command:?}"))?);
         let output = process.stdout.take().map(BufReader::new);
         Ok(Partner { input: process.stdin.take(), process, output, source: None })
     }
@@ -104,12 +105,5 @@ impl Partner {
     pub fn end(mut self) -> Result<i32> {
         drop(self.input.take());
         self.process.wait()?.code().context("a signal has ended it")
-    }
-}
-
-impl Drop for Partner {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }

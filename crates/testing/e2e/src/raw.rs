@@ -166,6 +166,18 @@ pub fn word(address: SocketAddr, word: &str) -> Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
+/// Sends a four-letter word, and returns the rest of the first line that starts with `label`.
+pub fn field(address: SocketAddr, name: &str, label: &str) -> Result<String> {
+    let reply = word(address, name)?;
+    let value = reply.lines().find_map(|line| line.strip_prefix(label));
+    Ok(value.with_context(|| format!("{name} at {address} shows no {label:?}"))?.to_owned())
+}
+
+/// The number of digest mismatches that a server has detected since it started.
+pub fn digest_mismatches(address: SocketAddr) -> Result<u64> {
+    Ok(field(address, "mntr", "zk_digest_mismatches_count\t")?.parse()?)
+}
+
 /// Prefixes a payload with its length.
 #[must_use]
 pub fn framed(payload: &[u8]) -> Vec<u8> {

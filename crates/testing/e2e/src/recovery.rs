@@ -10,10 +10,9 @@ use crate::ensemble::Ensemble;
 use crate::load::create;
 use crate::network::Network;
 use crate::play::Client;
-use crate::program::Hello;
 use crate::servers::{Config, Kind};
 use crate::writers::{Pace, RETRY_INTERVAL, Writer};
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
@@ -99,11 +98,7 @@ impl Subject {
         let mut ensemble = Ensemble::in_spaces(&kinds, config, &network.spaces)?;
         ensemble.start_all()?;
         let address = ensemble.address(0);
-        ensemble.inside(0, || {
-            let mut setup = Client::default();
-            setup.connect(address, &Hello::new_session(), &[])?;
-            create(&mut setup, PATH, "")
-        })?;
+        ensemble.inside(0, || create(&mut Client::open(address)?, PATH, ""))?;
         Ok(Subject { ensemble, network, clients })
     }
 
@@ -123,9 +118,7 @@ impl Subject {
             Ok(at)
         });
         stop.store(true, Ordering::SeqCst);
-        for writer in &writers {
-            writer.end();
-        }
+        writers.iter().for_each(Writer::end);
         let at = outcome?;
         let time = |writer: &Writer| match loss {
             Loss::Stopped | Loss::Follower => writer.longest_wait(at),
@@ -207,16 +200,5 @@ impl Subject {
             thread::sleep(RETRY_INTERVAL);
         }
         self.ensemble.wait_for_all()
-    }
-}
-
-/// The median and the maximum of sorted times.
-///
-/// # Errors
-/// If there are no times.
-pub fn median_and_worst(times: &[Duration]) -> Result<(Duration, Duration)> {
-    match times.last() {
-        Some(worst) => Ok((times[times.len() / 2], *worst)),
-        None => bail!("no times"),
     }
 }

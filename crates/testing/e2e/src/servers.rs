@@ -8,14 +8,15 @@
 //! Invariant: dropping a [`Server`] kills its process and removes its directory.
 
 use crate::headerless_logs;
+use crate::operator::copy_directory;
 use crate::raw::{self, Connection};
-use crate::signals::terminate;
+use crate::signals::{KilledOnDrop, terminate};
 use anyhow::{Context, Result, bail};
 use broadcast::EngineKind;
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 use std::{env, fmt, thread};
 use test_env::free_port;
@@ -85,7 +86,11 @@ impl Kind {
             Kind::Reference39 => test_env::zookeeper("3.9"),
             // Use two workers. On a machine with two processors the default is one worker, which
             // would hide races between workers.
-            Kind::Ours(engine) => serve(&["--engine", engine.name(), "--workers", "2"])?,
+            Kind::Ours(engine) => {
+                let mut serve = ours("serve")?;
+                serve.args(["--engine", engine.name(), "--workers", "2"]);
+                serve
+            }
         })
     }
 }
@@ -125,13 +130,6 @@ pub fn reference() -> Kind {
     }
 }
 
-/// The command that runs our server.
-fn serve(flags: &[&str]) -> Result<Command> {
-    let mut command = ours("serve")?;
-    command.args(flags);
-    Ok(command)
-}
-
 /// A subcommand of the `quorate` binary.
 ///
 /// # Errors
@@ -152,14 +150,27 @@ pub struct Config {
     pub properties: Vec<String>,
 }
 
+impl Config {
+    /// These lines, and no properties.
+    #[must_use]
+    pub fn of(lines: &[&str]) -> Config {
+        Config { lines: lines.iter().map(ToString::to_string).collect(), properties: Vec::new() }
+    }
+
+    pub(crate) fn jvm_flags(&self) -> String {
+        self.properties.iter().map(|p| format!("-D{p} ")).collect()
+    }
+}
+
 /// One server process and its directory.
 #[derive(Debug)]
 pub struct Server {
     kind: Kind,
     config: Config,
+    // Declared before the directory, so that the process has exited before its files are removed.
+    child: Option<KilledOnDrop>,
     directory: tempfile::TempDir,
     port: u16,
-    child: Option<Child>,
 }
 
 /// How long a server may take to start. A JVM on a busy machine needs some seconds.
@@ -198,11 +209,7 @@ impl Server {
         let config = original.config.clone();
         let mut server = Server { kind, config, directory, port: free_port(), child: None };
         let (from, to) = (original.data_directory(), server.data_directory());
-        fs::create_dir_all(to.join("version-2"))?;
-        for entry in fs::read_dir(from.join("version-2"))? {
-            let entry = entry?;
-            fs::copy(entry.path(), to.join("version-2").join(entry.file_name()))?;
-        }
+        copy_directory(&from.join("version-2"), &to.join("version-2"))?;
         server.spawn()?;
         Ok(server)
     }
@@ -230,8 +237,8 @@ impl Server {
     /// # Errors
     /// If it cannot be signalled.
     pub fn stop(&mut self) -> Result<()> {
-        let Some(child) = self.child.take() else { return Ok(()) };
-        terminate(child).with_context(|| self.kind.to_string()).map(drop)
+        let Some(mut child) = self.child.take() else { return Ok(()) };
+        terminate(&mut child).with_context(|| self.kind.to_string()).map(drop)
     }
 
     /// Kills the process with SIGKILL and waits for it to exit.
@@ -273,13 +280,13 @@ impl Server {
             .kind
             .command()?
             .arg(&path)
-            .env("SERVER_JVMFLAGS", self.jvm_flags())
+            .env("SERVER_JVMFLAGS", self.config.jvm_flags())
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log)
             .spawn()
             .with_context(|| format!("cannot start {}", self.kind))?;
-        self.child = Some(child);
+        self.child = Some(KilledOnDrop(child));
         self.wait_until_serving()
     }
 
@@ -295,10 +302,6 @@ impl Server {
             text.push('\n');
         }
         text
-    }
-
-    fn jvm_flags(&self) -> String {
-        self.config.properties.iter().map(|p| format!("-D{p} ")).collect()
     }
 
     /// Waits until the server responds to a four-letter word. Unlike a client, a four-letter word
@@ -339,15 +342,5 @@ impl Server {
     /// If the server does not accept.
     pub fn connect(&self) -> Result<Connection> {
         Connection::open(self.address())
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        // The directory is removed next, so SIGKILL loses nothing.
-        if let Some(child) = &mut self.child {
-            let _ = child.kill();
-            let _ = child.wait();
-        }
     }
 }

@@ -2,10 +2,36 @@
 
 use anyhow::{Result, bail, ensure};
 use rustix::process::{Pid, Signal, kill_process};
+use std::ops::{Deref, DerefMut};
 use std::path::PathBuf;
 use std::process::{Child, ExitStatus};
 use std::time::{Duration, Instant};
 use std::{fs, thread};
+
+/// A process that is killed and reaped when it is dropped.
+#[derive(Debug)]
+pub struct KilledOnDrop(pub Child);
+
+impl Deref for KilledOnDrop {
+    type Target = Child;
+
+    fn deref(&self) -> &Child {
+        &self.0
+    }
+}
+
+impl DerefMut for KilledOnDrop {
+    fn deref_mut(&mut self) -> &mut Child {
+        &mut self.0
+    }
+}
+
+impl Drop for KilledOnDrop {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
 
 /// Sends a signal to a process.
 ///
@@ -16,8 +42,8 @@ pub fn signal(child: &Child, signal: Signal) -> Result<()> {
 }
 
 /// Sends SIGTERM to a process and waits for it to exit.
-pub(crate) fn terminate(mut child: Child) -> Result<ExitStatus> {
-    signal(&child, Signal::TERM)?;
+pub(crate) fn terminate(child: &mut Child) -> Result<ExitStatus> {
+    signal(child, Signal::TERM)?;
     let start = Instant::now();
     loop {
         if let Some(status) = child.try_wait()? {

@@ -4,7 +4,7 @@
 //! and zxids.
 
 use crate::play::{Client, Item};
-use crate::program::{Request, Value};
+use crate::program::Request;
 use anyhow::{Context, Result, bail, ensure};
 use jute::{Decode, Reader};
 use std::collections::BTreeMap;
@@ -65,40 +65,33 @@ pub fn answers(client: &mut Client, requests: &[Request]) -> Result<Vec<(ReplyHe
 pub(crate) fn replies(items: Vec<Item>, wanted: usize) -> Result<Vec<(ReplyHeader, Vec<u8>)>> {
     let (mut replies, mut others) = (Vec::new(), Vec::new());
     for item in items {
-        match item {
-            Item::Reply { header, body, .. } => replies.push((header, body)),
-            Item::Hello(_)
-            | Item::Barrier(_)
-            | Item::Event { .. }
-            | Item::Missing { .. }
-            | Item::Unexpected(_)
-            | Item::Closed
-            | Item::Silence => others.push(item),
+        if let Item::Reply { header, body, .. } = item {
+            replies.push((header, body));
+        } else {
+            others.push(item);
         }
     }
     ensure!(replies.len() == wanted, "{} replies of {wanted}, {others:?}", replies.len());
     Ok(replies)
 }
 
-/// The first differences between two trees, formatted for an error message, or `None` if the trees
-/// are equal.
-#[must_use]
-pub fn difference(left: &Tree, right: &Tree) -> Option<String> {
+/// Checks that two trees are equal. The error lists their first differences.
+pub fn check_equal(left: &Tree, right: &Tree) -> Result<()> {
     let paths = left.keys().chain(right.keys().filter(|path| !left.contains_key(*path)));
     let lines: Vec<String> = paths
         .filter(|path| left.get(*path) != right.get(*path))
         .take(5)
         .map(|path| format!("{path}:\n  {:?}\n  {:?}", left.get(path), right.get(path)))
         .collect();
-    (!lines.is_empty()).then(|| lines.join("\n"))
+    ensure!(lines.is_empty(), "the trees differ: {}", lines.join("\n"));
+    Ok(())
 }
 
 fn reads(path: &str) -> [Request; 3] {
-    let path = || Value::Text(path.to_owned());
     [
-        Request::new(OpCode::GetData, vec![path(), Value::Bool(false)]),
-        Request::new(OpCode::GetAcl, vec![path()]),
-        Request::new(OpCode::GetChildren, vec![path(), Value::Bool(false)]),
+        Request::read(OpCode::GetData, path, false),
+        Request::new(OpCode::GetAcl, vec![path.into()]),
+        Request::read(OpCode::GetChildren, path, false),
     ]
 }
 

@@ -1,10 +1,12 @@
 //! A `quorate tx serve` process and the related commands.
 
+use crate::operator::wait_within;
 use crate::servers::{cache, ours, repository};
+use crate::signals::KilledOnDrop;
 use anyhow::{Context, Result, ensure};
 use std::net::TcpStream;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::{Command, Stdio};
+use std::time::Duration;
 use tempfile::NamedTempFile;
 use test_env::free_port;
 
@@ -12,7 +14,7 @@ use test_env::free_port;
 #[derive(Debug)]
 pub struct TxServer {
     /// The server's process.
-    pub process: Child,
+    pub process: KilledOnDrop,
     /// The address of the HTTP API: `127.0.0.1:PORT`.
     pub address: String,
     command: Command,
@@ -34,18 +36,10 @@ impl TxServer {
     ) -> Result<TxServer> {
         let (file, address) = (NamedTempFile::new()?, format!("127.0.0.1:{}", free_port()));
         std::fs::write(&file, databases)?;
-        tx.args([
-            "serve",
-            "--timeout",
-            "4",
-            "--server",
-            servers,
-            "--http",
-            &address,
-            "--databases",
-        ]);
-        tx.arg(file.path()).args(flags).stdout(Stdio::null()).stderr(Stdio::null());
-        let (process, servers) = (tx.spawn()?, servers.to_owned());
+        tx.args(["serve", "--timeout", "4", "--server", servers, "--http", &address]);
+        tx.arg("--databases").arg(file.path()).args(flags);
+        tx.stdout(Stdio::null()).stderr(Stdio::null());
+        let (process, servers) = (KilledOnDrop(tx.spawn()?), servers.to_owned());
         let mut server = TxServer { process, address, command: tx, servers, databases: file };
         server.wait()?;
         Ok(server)
@@ -64,18 +58,15 @@ impl TxServer {
     pub fn restart(&mut self) -> Result<()> {
         self.process.kill()?;
         self.process.wait()?;
-        self.process = self.command.spawn()?;
+        self.process = KilledOnDrop(self.command.spawn()?);
         self.wait()
     }
 
     fn wait(&mut self) -> Result<()> {
-        let began = Instant::now();
-        while TcpStream::connect(&self.address).is_err() {
+        wait_within(Duration::from_secs(60), "the server listens", || {
             ensure!(self.process.try_wait()?.is_none(), "it has ended: {:?}", self.command);
-            ensure!(began.elapsed() < Duration::from_secs(60), "it does not listen");
-            std::thread::sleep(Duration::from_millis(20));
-        }
-        Ok(())
+            Ok(TcpStream::connect(&self.address).is_ok())
+        })
     }
 
     /// Runs `quorate tx` with this server's ensemble and databases. Returns whether it succeeded,
@@ -88,13 +79,6 @@ impl TxServer {
         command.args(words).args(["--server", &self.servers, "--databases"]);
         let output = command.arg(self.databases.path()).output()?;
         Ok((output.status.success(), String::from_utf8([output.stdout, output.stderr].concat())?))
-    }
-}
-
-impl Drop for TxServer {
-    fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }
 

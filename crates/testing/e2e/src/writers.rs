@@ -4,13 +4,11 @@
 use crate::ensemble::Ensemble;
 use crate::play::Client;
 use crate::program::{Hello, Request, Value};
-use crate::tree;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
-use wire::OpCode;
 
 /// The interval between connection attempts, and between checks of the clients' progress.
 pub const RETRY_INTERVAL: Duration = Duration::from_millis(2);
@@ -121,7 +119,8 @@ fn write_on(
             Pace::AtOnce => due = Instant::now(),
             Pace::Every(_) => thread::sleep(due.saturating_duration_since(Instant::now())),
         }
-        if write(&mut client, path) {
+        let set = Request::set_data(path, Value::Bytes(vec![b'x'; 100]), -1);
+        if client.ask(set).is_ok_and(|(header, _)| header.err == 0) {
             let entry = (due, Instant::now());
             written.lock().unwrap_or_else(PoisonError::into_inner).push(entry);
         }
@@ -129,11 +128,4 @@ fn write_on(
             due += interval;
         }
     }
-}
-
-fn write(client: &mut Client, path: &str) -> bool {
-    let data = Value::Bytes(vec![b'x'; 100]);
-    let values = vec![Value::Text(path.into()), data, Value::Int(-1)];
-    let set = Request::new(OpCode::SetData, values);
-    tree::answers(client, &[set]).is_ok_and(|replies| replies[0].0.err == 0)
 }

@@ -6,3 +6,29 @@ mod operating;
 mod recipes;
 mod security;
 mod transactions;
+
+/// Declares one test for each engine that has a journal. The tests go into a module that is named
+/// after the test function.
+macro_rules! on_each_engine {
+    ($($test:ident),* $(,)?) => {$(
+        mod $test {
+            use e2e::servers::Kind;
+
+            #[test]
+            fn over_raft() -> anyhow::Result<()> {
+                super::$test(&Kind::RAFT)
+            }
+
+            #[test]
+            fn over_paxos() -> anyhow::Result<()> {
+                super::$test(&Kind::PAXOS)
+            }
+
+            #[test]
+            fn over_totem() -> anyhow::Result<()> {
+                super::$test(&Kind::TOTEM)
+            }
+        }
+    )*};
+}
+use on_each_engine;

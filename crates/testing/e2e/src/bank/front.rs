@@ -1,6 +1,7 @@
 //! The components between Python tellers and the databases: two API servers, PgBouncer, and a
 //! synchronous standby that is promoted from time to time.
 
+use crate::operator::wait_within;
 use crate::servers::ours;
 use crate::signals::signal;
 use crate::tx_server::{TxServer, python};
@@ -75,13 +76,11 @@ impl Front {
     fn fail_over(&mut self, postgres: &mut Server) -> Result<()> {
         // Wait until the standby has caught up with the primary. The primary may have restarted,
         // and promoting the standby before it has caught up would lose commits.
-        let (end, began) = (postgres.run("SELECT pg_current_wal_flush_lsn()")?, Instant::now());
+        let end = postgres.run("SELECT pg_current_wal_flush_lsn()")?;
         let in_sync =
             format!("SELECT sync_state = 'sync' AND flush_lsn >= '{end}' FROM pg_stat_replication");
-        while postgres.run(&in_sync)? != "t" {
-            ensure!(began.elapsed() < Duration::from_secs(60), "the standby does not catch up");
-            sleep(Duration::from_millis(50));
-        }
+        let has_caught_up = || Ok(postgres.run(&in_sync)? == "t");
+        wait_within(Duration::from_secs(60), "the standby has caught up", has_caught_up)?;
         postgres.kill()?;
         // Switch PgBouncer over first, so that the API servers connect to the standby before it is
         // promoted.

@@ -1,8 +1,8 @@
 //! Measures how long clients' writes stall when an ensemble member fails.
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use clap::Parser;
-use e2e::recovery::{Loss, Subject, median_and_worst};
+use e2e::recovery::{Loss, Subject};
 use e2e::servers::{Config, Kind};
 use std::time::Duration;
 
@@ -71,7 +71,8 @@ fn config(Arguments { tick, lines: more, .. }: &Arguments) -> Config {
 
 fn row(kind: &Kind, what: &str, mut times: Vec<Duration>) -> Result<String> {
     times.sort();
-    let (median, worst) = median_and_worst(&times)?;
+    let worst = *times.last().context("no times")?;
+    let median = times[times.len() / 2];
     let ms = |time: Duration| format!("{:.1} ms", 1000.0 * time.as_secs_f64());
     let kind = kind.to_string();
     Ok(format!("{kind:<8} {what:<28} {:>10} {:>10}", ms(median), ms(worst)))

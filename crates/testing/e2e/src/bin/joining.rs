@@ -42,8 +42,7 @@ fn main() -> Result<()> {
         let kind = kind?;
         // The new member may take two minutes to fetch the tree.
         let lines = ["tickTime=2000", "initLimit=60", "syncLimit=5", "maxClientCnxns=0"];
-        let config = Config { lines: lines.map(str::to_owned).into(), properties: Vec::new() };
-        print(&kind, &join(&kind, config, plan)?);
+        print(&kind, &join(&kind, Config::of(&lines), plan)?);
     }
     Ok(())
 }

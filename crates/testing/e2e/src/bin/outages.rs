@@ -23,9 +23,7 @@ fn main() -> Result<()> {
         let mut cells = Vec::new();
         for kind in &kinds {
             let lines = ["tickTime=2000", "initLimit=10", "syncLimit=5", "maxClientCnxns=0"];
-            let lines = lines.map(str::to_owned).into();
-            let config = Config { lines, properties: Vec::new() };
-            cells.push(Damage::show(outage(&Kind::parse(kind)?, config, damage)?));
+            cells.push(Damage::show(outage(&Kind::parse(kind)?, Config::of(&lines), damage)?));
         }
         println!("| {} | {} |", damage.name(), cells.join(" | "));
     }

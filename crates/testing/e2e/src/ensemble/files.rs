@@ -2,7 +2,6 @@
 
 use super::{Ensemble, EnsembleMember};
 use anyhow::Result;
-use std::fmt::Write;
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
@@ -70,9 +69,6 @@ impl Ensemble {
         if member.kind.is_ours() {
             lines.extend(self.config.properties.iter().cloned());
         }
-        lines.iter().fold(String::new(), |mut text, line| {
-            let _ = writeln!(text, "{line}");
-            text
-        })
+        lines.join("\n") + "\n"
     }
 }

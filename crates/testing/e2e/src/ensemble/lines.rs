@@ -1,7 +1,6 @@
 //! Per-member `zoo.cfg` lines, and the ports and files that they name.
 
 use super::Ensemble;
-use anyhow::Result;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use test_env::free_port;
@@ -9,13 +8,11 @@ use test_env::free_port;
 impl Ensemble {
     /// Gives these members a port on which they serve observers. They all share one address and
     /// port, so only one of them can serve observers at a time.
-    ///
-    /// # Errors
-    /// If no port is free.
-    pub fn with_observer_master_port(mut self, members: &[usize]) -> Result<Ensemble> {
+    #[must_use]
+    pub fn with_observer_master_port(mut self, members: &[usize]) -> Ensemble {
         let line = format!("observerMasterPort={}", free_port());
         members.iter().for_each(|n| self.members[*n].lines.push(line.clone()));
-        Ok(self)
+        self
     }
 
     /// Adds a line to one member's `zoo.cfg`, effective at its next start. It overrides an earlier
@@ -32,20 +29,14 @@ impl Ensemble {
     /// Prevents member `n` from dialling the member given in `other`, from the next start of `n`
     /// on. To achieve this, the `zoo.cfg` of `n` lists unused ports for that member. Dialling in
     /// the opposite direction still works.
-    ///
-    /// # Errors
-    /// If no port is free.
-    pub fn prevent_dialling(&mut self, n: usize, other: usize) -> Result<()> {
+    pub fn prevent_dialling(&mut self, n: usize, other: usize) {
         let (id, host) = (other + 1, self.members[other].host());
         self.configure(n, &format!("server.{id}={host}:{}:{}", free_port(), free_port()));
-        Ok(())
     }
 
     /// Gives each member an admin server. Returns their addresses, too.
-    ///
-    /// # Errors
-    /// If no port is free.
-    pub fn with_admin_servers(mut self) -> Result<(Ensemble, Vec<SocketAddr>)> {
+    #[must_use]
+    pub fn with_admin_servers(mut self) -> (Ensemble, Vec<SocketAddr>) {
         let mut addresses = Vec::new();
         for member in &mut self.members {
             let port = free_port();
@@ -54,7 +45,7 @@ impl Ensemble {
             member.lines.push(format!("admin.serverPort={port}"));
             addresses.push(SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
         }
-        Ok((self, addresses))
+        (self, addresses)
     }
 
     /// Gives each member an oracle of its own: the file that [`Ensemble::oracle`] names.

@@ -18,11 +18,17 @@ impl Ensemble {
         Ok(String::from_utf8_lossy(&fs::read(self.log_path(n))?).into_owned())
     }
 
-    /// Copies the members' logs to a directory that outlives the ensemble, and returns its path.
-    ///
-    /// # Errors
-    /// If the copies cannot be written.
-    pub fn keep_logs(&self) -> Result<PathBuf> {
+    /// Copies the members' logs to a directory that outlives the ensemble. Returns a sentence that
+    /// says where they are.
+    #[must_use]
+    pub fn keep_logs(&self) -> String {
+        match self.copy_logs() {
+            Ok(path) => format!("the members' logs are in {}", path.display()),
+            Err(error) => format!("no logs: {error}"),
+        }
+    }
+
+    fn copy_logs(&self) -> Result<PathBuf> {
         let kept = tempfile::Builder::new().prefix("quorate-e2e-logs-").tempdir()?.keep();
         for n in self.indices().filter(|n| self.log_path(*n).exists()) {
             fs::copy(self.log_path(n), kept.join(format!("{}.log", n + 1)))?;
@@ -33,10 +39,8 @@ impl Ensemble {
     /// To help diagnose a failure, prints the last lines of each log. After a panic it also keeps
     /// copies of the logs.
     pub(super) fn leave_logs(&self) {
-        if thread::panicking()
-            && let Ok(kept) = self.keep_logs()
-        {
-            eprintln!("the members' logs are in {}", kept.display());
+        if thread::panicking() {
+            eprintln!("{}", self.keep_logs());
         }
         // Print the last lines for every test, because a test that fails by returning an error
         // cannot be recognized here: it is not panicking. The test runner shows the lines only if

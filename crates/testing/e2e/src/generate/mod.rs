@@ -104,13 +104,7 @@ impl Generator {
                 steps.push(self.authenticate(slot));
             }
         }
-        let open = ["world", "anyone"].map(|text| Value::Text(text.to_owned()));
-        let create = |path: &str| {
-            let head = [Value::Text(path.to_owned()), Value::Null, Value::Int(1), Value::Int(31)];
-            let values = head.into_iter().chain(open.clone()).chain([Value::Int(0)]).collect();
-            Request::new(OpCode::Create, values)
-        };
-        let requests = ["/a", "/b", "/q", "/a/b"].map(create).to_vec();
+        let requests = ["/a", "/b", "/q", "/a/b"].map(|path| create(path, Value::Null)).to_vec();
         steps.push(Step::Burst { slot: 0, requests });
         if self.quotas {
             steps.push(self.quota_nodes());
@@ -127,16 +121,7 @@ impl Generator {
                 "/zookeeper_stats" => Value::Text("count=0,bytes=0".to_owned()),
                 _ => self.quota(),
             };
-            let values = vec![
-                Value::Text(format!("{quota}{name}")),
-                data,
-                Value::Int(1),
-                Value::Int(31),
-                Value::Text("world".to_owned()),
-                Value::Text("anyone".to_owned()),
-                Value::Int(0),
-            ];
-            requests.push(Request::new(OpCode::Create, values));
+            requests.push(create(&format!("{quota}{name}"), data));
         }
         Step::Burst { slot: self.slot(), requests }
     }
@@ -251,27 +236,24 @@ impl Generator {
     /// Authenticates a connection. The request has a step of its own, since its reply may overtake
     /// other replies.
     fn authenticate(&mut self, slot: Slot) -> Step {
-        let (scheme, token): (&str, &[u8]) = *self.rng.pick(&[
-            ("digest", b"u1:p1" as &[u8]),
-            ("digest", b"u1:p1"),
-            ("digest", b"u1:p1"),
-            ("digest", b"u2:p2"),
-            ("digest", b"u2:p2"),
-            ("digest", b"super:secret"),
-            ("digest", b"super:wrong"),
-            ("digest", b"nocolon"),
-            ("digest", b""),
-            ("ip", b"10.1.2.3"),
-            ("none", b"u1:p1"),
-            ("world", b"anyone"),
+        let (scheme, token) = *self.rng.pick(&[
+            ("digest", "u1:p1"),
+            ("digest", "u1:p1"),
+            ("digest", "u1:p1"),
+            ("digest", "u2:p2"),
+            ("digest", "u2:p2"),
+            ("digest", "super:secret"),
+            ("digest", "super:wrong"),
+            ("digest", "nocolon"),
+            ("digest", ""),
+            ("ip", "10.1.2.3"),
+            ("none", "u1:p1"),
+            ("world", "anyone"),
         ]);
         if scheme == "none" || scheme == "world" {
             self.clients[slot].connected = false;
         }
-        let values =
-            vec![Value::Int(0), Value::Text(scheme.to_owned()), Value::Bytes(token.to_vec())];
-        let request = Request::new(OpCode::Auth, values).with_xid(wire::xid::AUTH);
-        Step::Burst { slot, requests: vec![request] }
+        Step::Burst { slot, requests: vec![Request::auth(scheme, token)] }
     }
 
     fn sasl(&mut self, slot: Slot) -> Step {
@@ -318,26 +300,24 @@ impl Generator {
     }
 }
 
+/// A create with an open ACL, whose entry stays readable in the text of a program.
+fn create(path: &str, data: Value) -> Request {
+    let acl = [Value::Int(1), Value::Int(31), "world".into(), "anyone".into()];
+    Request::new(OpCode::Create, [&[path.into(), data][..], &acl, &[Value::Int(0)]].concat())
+}
+
 /// Whether the next request could see a different state if it is pipelined directly after this
 /// request than if it is sent later. ZooKeeper has two such cases. First, a new ACL is visible only
 /// once it is applied. Second, while ZooKeeper is rejecting certain multis, other requests can see
 /// the effects of the multi's first operations.
 fn is_seen_late(request: &Request) -> bool {
-    request.opcode() == Some(OpCode::SetAcl)
-        || request.values.iter().any(|value| match value {
-            Value::Operations(operations) => operations
-                .iter()
-                .any(|operation| has_foreign_flags(operation) || has_null_text(operation)),
-            Value::Text(_)
-            | Value::Bytes(_)
-            | Value::Filled(_)
-            | Value::Null
-            | Value::Int(_)
-            | Value::Long(_)
-            | Value::Bool(_)
-            | Value::Zxid(_)
-            | Value::Raw(_) => false,
-        })
+    let is_rejected =
+        |operation: &Request| has_foreign_flags(operation) || has_null_text(operation);
+    let is_rejected_multi = |value: &Value| {
+        let Value::Operations(operations) = value else { return false };
+        operations.iter().any(is_rejected)
+    };
+    request.opcode() == Some(OpCode::SetAcl) || request.values.iter().any(is_rejected_multi)
 }
 
 /// Whether the operation has a null where the reference needs a string. The reference allows null

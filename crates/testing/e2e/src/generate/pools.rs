@@ -198,12 +198,8 @@ impl Generator {
 
     /// Draws an ACL, which usually permits everything.
     pub(super) fn acl(&mut self) -> Vec<Value> {
-        let entry = |(perms, scheme, id): (i32, &str, &str)| {
-            [Value::Int(perms), Value::Text(scheme.to_owned()), Value::Text(id.to_owned())]
-        };
-        let open = entry(ENTRIES[0]);
         match self.rng.below(100) {
-            0..75 => [Value::Int(1)].into_iter().chain(open).collect(),
+            0..75 => [Value::Int(1)].into_iter().chain(entry(ENTRIES[0])).collect(),
             75..90 => self.entries(ENTRIES),
             90..92 if self.dialect == Dialect::Since39 => self.entries(NEW_ENTRIES),
             90..92 => self.entries(ENTRIES),
@@ -224,15 +220,11 @@ impl Generator {
         let readable = self.dialect == Dialect::Since38;
         let mut values = vec![Value::Int(count as i32 + i32::from(readable))];
         if readable {
-            let [scheme, id] = ["world", "anyone"].map(|text| Value::Text(text.to_owned()));
-            values.extend([Value::Int(1), scheme, id]);
+            values.extend(entry((1, "world", "anyone")));
         }
         for i in 0..count {
             let pool = if i == 0 { pool } else { ENTRIES };
-            let (perms, scheme, id) = *self.rng.pick(pool);
-            values.push(Value::Int(perms));
-            values.push(Value::Text(scheme.to_owned()));
-            values.push(Value::Text(id.to_owned()));
+            values.extend(entry(*self.rng.pick(pool)));
         }
         values
     }
@@ -256,4 +248,8 @@ impl Generator {
         }
         values
     }
+}
+
+fn entry((perms, scheme, id): (i32, &str, &str)) -> [Value; 3] {
+    [Value::Int(perms), scheme.into(), id.into()]
 }

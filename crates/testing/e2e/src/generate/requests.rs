@@ -12,8 +12,8 @@ type Make = fn(&mut Generator) -> Request;
 
 /// The requests of bursts, with their weights.
 const BURST: &[(u64, Make)] = &[
-    (14, Generator::create),
-    (8, Generator::create2),
+    (14, |g| g.create(OpCode::Create)),
+    (8, |g| g.create(OpCode::Create2)),
     (3, Generator::create_container),
     (4, Generator::create_ttl),
     (10, Generator::delete),
@@ -45,8 +45,8 @@ const BURST: &[(u64, Make)] = &[
 const WATCHER_TYPES: &[i32] = &[0, 6, -1, 1, 2, 3, 3, 4, 5];
 /// The operations of multis, with their weights.
 const IN_MULTI: &[(u64, Make)] = &[
-    (6, Generator::create),
-    (4, Generator::create2),
+    (6, |g| g.create(OpCode::Create)),
+    (4, |g| g.create(OpCode::Create2)),
     (1, Generator::create_container),
     (1, Generator::create_ttl),
     (5, Generator::delete),
@@ -96,15 +96,7 @@ impl Generator {
         self.weighted(BURST)
     }
 
-    fn create(&mut self) -> Request {
-        self.create_plain(OpCode::Create)
-    }
-
-    fn create2(&mut self) -> Request {
-        self.create_plain(OpCode::Create2)
-    }
-
-    fn create_plain(&mut self, op: OpCode) -> Request {
+    fn create(&mut self, op: OpCode) -> Request {
         let flags = *self.rng.pick(&[0, 0, 0, 0, 0, 1, 1, 2, 2, 3, 5, 7, -1]);
         self.create_with(op, flags, None)
     }
@@ -143,13 +135,11 @@ impl Generator {
     }
 
     fn delete(&mut self) -> Request {
-        let values = vec![self.path_to_write(), self.version()];
-        Request::new(OpCode::Delete, values)
+        Request::new(OpCode::Delete, vec![self.path_to_write(), self.version()])
     }
 
     fn check(&mut self) -> Request {
-        let values = vec![self.path(), self.version()];
-        Request::new(OpCode::Check, values)
+        Request::new(OpCode::Check, vec![self.path(), self.version()])
     }
 
     fn set_data(&mut self) -> Request {
@@ -172,18 +162,15 @@ impl Generator {
     }
 
     fn watching(&mut self, op: OpCode) -> Request {
-        let values = vec![self.path(), Value::Bool(self.rng.percent(60))];
-        Request::new(op, values)
+        Request::new(op, vec![self.path(), Value::Bool(self.rng.percent(60))])
     }
 
     fn on_path(&mut self, op: OpCode) -> Request {
-        let values = vec![self.path()];
-        Request::new(op, values)
+        Request::new(op, vec![self.path()])
     }
 
     fn with_number(&mut self, op: OpCode, numbers: &[i32]) -> Request {
-        let values = vec![self.path(), Value::Int(*self.rng.pick(numbers))];
-        Request::new(op, values)
+        Request::new(op, vec![self.path(), Value::Int(*self.rng.pick(numbers))])
     }
 
     /// Draws an addWatch. Comparisons with 3.8 use only invalid modes, because 3.8 keeps only one
@@ -225,7 +212,7 @@ impl Generator {
             let at = self.rng.below(count + 1) as usize;
             operations.insert(at, self.weighted(NOT_IN_MULTI));
         }
-        Request::new(OpCode::Multi, vec![Value::Operations(operations)])
+        Request::multi(operations)
     }
 
     /// Whether both servers treat this operation of a multi in the same way. ZooKeeper has two

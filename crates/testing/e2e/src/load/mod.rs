@@ -13,12 +13,13 @@ mod op;
 mod rounds;
 mod worker;
 
+pub(crate) use rounds::OWN_NODE;
 pub use worker::Worker;
 
 use crate::generate::Dialect;
-use crate::play::{Client, SUPER_USER};
-use crate::program::{Hello, Request, Value};
-use crate::servers::Server;
+use crate::play::{Client, SUPER_DIGEST, SUPER_USER};
+use crate::program::{Request, Value};
+use crate::servers::{Config, Server};
 use crate::tree::{self, Tree};
 use anyhow::{Context, Result, ensure};
 use base::Rng;
@@ -58,20 +59,29 @@ pub struct Load {
     pub unacknowledged: usize,
 }
 
+/// The configuration that a load needs, followed by `more`. Servers look for empty containers only
+/// once a day.
+#[must_use]
+pub fn config(more: &[&str]) -> Config {
+    let lines = [
+        "maxSessionTimeout=120000",
+        "maxClientCnxns=0",
+        "4lw.commands.whitelist=*",
+        "extendedTypesEnabled=true",
+        "preAllocSize=64",
+        SUPER_DIGEST,
+    ];
+    let properties = vec!["znode.container.checkIntervalMs=86400000".to_owned()];
+    Config { properties, ..Config::of(&[&lines, more].concat()) }
+}
+
 /// Opens a session that is authenticated as the superuser.
 ///
 /// # Errors
 /// If the server does not grant it.
 pub fn supervisor(address: SocketAddr) -> Result<Client> {
-    let mut client = Client::default();
-    let items = client.connect(address, &Hello::new_session(), &[])?;
-    let is_granted = client.session.is_some() && client.is_connected();
-    ensure!(is_granted, "no session for the supervisor at {address}: {items:?}");
-    let credentials = Value::Bytes(SUPER_USER.into());
-    let values = vec![Value::Int(0), Value::Text("digest".into()), credentials];
-    let auth = Request::new(OpCode::Auth, values).with_xid(wire::xid::AUTH);
-    let (header, _) = tree::answers(&mut client, &[auth])?.remove(0);
-    ensure!(header.err == 0, "the supervisor cannot authenticate: {}", header.err);
+    let mut client = Client::open(address)?;
+    client.perform(Request::auth("digest", SUPER_USER))?;
     Ok(client)
 }
 
@@ -81,11 +91,9 @@ pub fn supervisor(address: SocketAddr) -> Result<Client> {
 /// If the server does not serve.
 pub fn read_synced_tree(address: SocketAddr) -> Result<Tree> {
     let mut client = supervisor(address)?;
-    let sync = Request::new(OpCode::Sync, vec![Value::Text("/".to_owned())]);
-    let (header, _) = tree::answers(&mut client, &[sync])?.remove(0);
-    ensure!(header.err == 0, "no sync: {}", header.err);
+    client.perform(Request::sync("/"))?;
     let tree = tree::read(&mut client)?;
-    client.exchange_to_end(&[Request::new(OpCode::CloseSession, Vec::new())])?;
+    client.close()?;
     Ok(tree)
 }
 
@@ -96,7 +104,7 @@ pub fn read_synced_tree(address: SocketAddr) -> Result<Tree> {
 pub fn read_tree(address: SocketAddr) -> Result<Tree> {
     let mut client = supervisor(address)?;
     let tree = tree::read(&mut client)?;
-    client.exchange_to_end(&[Request::new(OpCode::CloseSession, Vec::new())])?;
+    client.close()?;
     Ok(tree)
 }
 
@@ -131,7 +139,7 @@ impl Load {
             let zxid = create(&mut client, &base, "")?;
             load.workers.push(Worker::new(&base, zxid, rng.fork(), dialect));
         }
-        client.exchange_to_end(&[Request::new(OpCode::CloseSession, Vec::new())])?;
+        client.close()?;
         load.connect(address)?;
         Ok(load)
     }
@@ -226,15 +234,14 @@ impl Load {
     /// If the number is not higher, or the server does not serve.
     pub fn check_numbers(&mut self, address: SocketAddr) -> Result<()> {
         let mut client = supervisor(address)?;
-        let (header, body) = tree::answers(&mut client, &[op::Op::Draw.request()])?.remove(0);
-        ensure!(header.err == 0, "no number: {}", header.err);
+        let (header, body) = client.perform(op::Op::Draw.request())?;
         let path = Reader::new(&body).string()?.context("no path")?;
         let number = worker::number(&path)?;
         if let Some((last, _)) = self.drawn.last_key_value() {
             ensure!(number > *last, "number {number} after {last}");
         }
         self.drawn.insert(number, header.zxid);
-        client.exchange_to_end(&[Request::new(OpCode::CloseSession, Vec::new())])?;
+        client.close()?;
         Ok(())
     }
 }
@@ -244,14 +251,11 @@ impl Load {
 /// # Errors
 /// If the server refuses.
 pub fn create(client: &mut Client, path: &str, data: &str) -> Result<i64> {
-    let (header, _) = tree::answers(client, &[creation(path, data)])?.remove(0);
-    ensure!(header.err == 0, "create {path}: {}", header.err);
-    Ok(header.zxid)
+    Ok(client.perform(creation(path, data))?.0.zxid)
 }
 
 /// A request that creates a znode with an open ACL.
 #[must_use]
 pub fn creation(path: &str, data: &str) -> Request {
-    let (path, data) = (path.to_owned(), data.into());
-    op::Op::Create { op: OpCode::Create, path, data, flags: 0, acl: 0 }.request()
+    Request::create(OpCode::Create, path, Value::Bytes(data.into()), 0)
 }

@@ -94,46 +94,35 @@ pub(super) fn access_list(number: usize) -> Vec<Acl> {
 /// The number of distinct ACLs that [`access_list`] returns.
 pub(super) const ACCESS_LISTS: usize = 3;
 
-fn acl_value(number: usize) -> Value {
-    let mut bytes = Vec::new();
-    jute::Writer::new(&mut bytes).vector(&access_list(number));
-    Value::Raw(bytes)
-}
-
 impl Op {
     /// The request for this write.
     #[must_use]
     pub(super) fn request(&self) -> Request {
         let text = |path: &String| Value::Text(path.clone());
+        let list = |number: &usize| Value::acl(&access_list(*number));
         let versioned =
             |op, path, version: &i32| Request::new(op, vec![text(path), Value::Int(*version)]);
         match self {
             Op::Create { op, path, data, flags, acl } => {
                 let bytes = Value::Bytes(data.clone());
-                let mut values = vec![text(path), bytes, acl_value(*acl), Value::Int(*flags)];
+                let mut values = vec![text(path), bytes, list(acl), Value::Int(*flags)];
                 values.extend((*op == OpCode::CreateTtl).then_some(Value::Long(TTL_MS)));
                 Request::new(*op, values)
             }
             Op::Delete { path, version } => versioned(OpCode::Delete, path, version),
             Op::Check { path, version } => versioned(OpCode::Check, path, version),
             Op::Set { path, data, version } => {
-                let values = vec![text(path), Value::Bytes(data.clone()), Value::Int(*version)];
-                Request::new(OpCode::SetData, values)
+                Request::set_data(path, Value::Bytes(data.clone()), *version)
             }
             Op::SetAcl { path, acl, version } => {
-                let values = vec![text(path), acl_value(*acl), Value::Int(*version)];
-                Request::new(OpCode::SetAcl, values)
+                Request::new(OpCode::SetAcl, vec![text(path), list(acl), Value::Int(*version)])
             }
-            Op::Multi(ops) => {
-                let ops = ops.iter().map(Op::request).collect();
-                Request::new(OpCode::Multi, vec![Value::Operations(ops)])
-            }
+            Op::Multi(ops) => Request::multi(ops.iter().map(Op::request).collect()),
             Op::Draw => {
-                let path = Value::Text(format!("{SHARED}/n-"));
-                let values = vec![path, Value::Bytes(Vec::new()), acl_value(0), Value::Int(2)];
-                Request::new(OpCode::Create, values)
+                let path = format!("{SHARED}/n-");
+                Request::create(OpCode::Create, &path, Value::Bytes(Vec::new()), 2)
             }
-            Op::Return(name) => versioned(OpCode::Delete, &format!("{SHARED}/{name}"), &-1),
+            Op::Return(name) => Request::delete(&format!("{SHARED}/{name}")),
             Op::Close => Request::new(OpCode::CloseSession, Vec::new()),
         }
     }

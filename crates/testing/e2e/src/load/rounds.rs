@@ -9,13 +9,13 @@ use super::{Closes, Load, read_synced_tree};
 use crate::ensemble::Ensemble;
 use crate::raw;
 use crate::tree;
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use std::net::SocketAddr;
 use std::thread;
 use std::time::{Duration, Instant};
 
 /// The node that every server writes for itself when it starts.
-const OWN_NODE: &str = "/zookeeper/config";
+pub(crate) const OWN_NODE: &str = "/zookeeper/config";
 /// The maximum number of digest mismatches that a ZooKeeper server may report. When a ZooKeeper
 /// learner loses its leader, one of its threads applies the tail of the log while another thread is
 /// still applying commits. Because of this race, a few digests may be wrong and some entries may be
@@ -85,7 +85,7 @@ impl Load {
             // ZooKeeper also writes its wrong digests to snapshots. So a Quorate server that later
             // starts from those snapshots reports digest mismatches too.
             let most = if ensemble.was_foreign(n) { RACED_DIGESTS_MAX } else { 0 };
-            let count = wrong_digests(ensemble.address(n))?;
+            let count = raw::digest_mismatches(ensemble.address(n))?;
             ensure!(count <= most, "member {}: {count} digests do not match", n + 1);
         }
         Ok(())
@@ -98,9 +98,8 @@ impl Load {
         for address in addresses {
             let mut tree = with_retries(|| read_synced_tree(*address))?;
             tree.remove(OWN_NODE);
-            if let Some(difference) = tree::difference(&first, &tree) {
-                bail!("{} and {address} differ: {difference}", addresses[0]);
-            }
+            tree::check_equal(&first, &tree)
+                .with_context(|| format!("{} and {address}", addresses[0]))?;
             self.move_to(&[*address]).with_context(|| format!("to {address}"))?;
         }
         Ok(())
@@ -113,19 +112,12 @@ fn sound(ensemble: &Ensemble) -> Result<Vec<SocketAddr>> {
     let mut addresses = Vec::new();
     for n in ensemble.running() {
         let address = ensemble.address(n);
-        if ensemble.kind(n).is_ours() || with_retries(|| wrong_digests(address))? == 0 {
+        if ensemble.kind(n).is_ours() || with_retries(|| raw::digest_mismatches(address))? == 0 {
             addresses.push(address);
         }
     }
     ensure!(!addresses.is_empty(), "every member reports wrong digests");
     Ok(addresses)
-}
-
-/// The number of digest mismatches that a server has detected since it started.
-fn wrong_digests(address: SocketAddr) -> Result<u64> {
-    let mntr = raw::word(address, "mntr")?;
-    let count = mntr.lines().find_map(|line| line.strip_prefix("zk_digest_mismatches_count\t"));
-    Ok(count.context("no count of digests")?.parse()?)
 }
 
 /// Retries an attempt until it succeeds or [`READ_TIME_MAX`] has passed.

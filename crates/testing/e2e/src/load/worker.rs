@@ -92,8 +92,7 @@ impl Worker {
     pub(super) fn connect(&mut self, address: SocketAddr) -> Result<()> {
         let before = self.session();
         if before != 0 {
-            let again = Hello { again: true, ..Hello::new_session() };
-            self.client.connect(address, &again, &[])?;
+            self.client.connect(address, &Hello::again(), &[])?;
             match self.standing {
                 SessionStatus::Open => {
                     ensure!(self.client.is_connected(), "session {before:#x} is lost");
@@ -106,9 +105,7 @@ impl Worker {
             }
         }
         if !self.client.is_connected() {
-            self.client = Client::default();
-            self.client.connect(address, &Hello::new_session(), &[])?;
-            ensure!(self.client.is_connected(), "no session");
+            self.client = Client::open(address)?;
         }
         self.standing = SessionStatus::Open;
         Ok(())
@@ -229,7 +226,7 @@ impl Worker {
     /// Closes the session and waits for the reply.
     pub(super) fn close(&mut self) -> Result<()> {
         let session = self.session();
-        let items = self.client.exchange_to_end(&[Op::Close.request()])?;
+        let items = self.client.close()?;
         let (header, body) = tree::replies(items, 1)?.remove(0);
         self.model.apply(&Op::Close, session, Some(header.zxid));
         self.last_zxid = header.zxid;

@@ -6,7 +6,8 @@
 
 use crate::program::{Form, Hello, Password, Request, Seen};
 use crate::raw::{Connection, Received, framed};
-use anyhow::Result;
+use crate::tree;
+use anyhow::{Result, ensure};
 use jute::{Decode, Encode, Reader};
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -70,6 +71,20 @@ const AHEAD: i64 = 1 << 30;
 const WRONG_PASSWORD: [u8; 16] = [0x5a; 16];
 
 impl Client {
+    /// A client with a new session. Fails if the server grants none.
+    pub fn open(address: SocketAddr) -> Result<Client> {
+        Client::open_with_timeout(address, Hello::new_session().timeout_ms)
+    }
+
+    /// Like [`Client::open`], with this session timeout.
+    pub fn open_with_timeout(address: SocketAddr, timeout_ms: i32) -> Result<Client> {
+        let mut client = Client::default();
+        let items = client.connect(address, &Hello { timeout_ms, ..Hello::new_session() }, &[])?;
+        let is_granted = client.session.is_some() && client.is_connected();
+        ensure!(is_granted, "{address} grants no session: {items:?}");
+        Ok(client)
+    }
+
     /// A client that holds a session and has no connection.
     #[must_use]
     pub fn of(session: Session) -> Client {
@@ -115,6 +130,32 @@ impl Client {
         let mut items = vec![Item::Hello(frame)];
         self.receive_expected(&mut items)?;
         Ok(items)
+    }
+
+    /// Resumes the session on a new connection. Fails unless the server grants the same session.
+    pub fn renew(&mut self, address: SocketAddr, hello: &Hello) -> Result<()> {
+        let before = self.session.clone();
+        let items = self.connect(address, hello, &[])?;
+        ensure!(self.is_connected(), "{address} refuses the session: {items:?}");
+        ensure!(self.session == before, "{address} grants another session");
+        Ok(())
+    }
+
+    /// Sends one request, and returns the header and the body of its reply.
+    pub fn ask(&mut self, request: Request) -> Result<(ReplyHeader, Vec<u8>)> {
+        Ok(tree::answers(self, &[request])?.remove(0))
+    }
+
+    /// Like [`Client::ask`], but fails if the reply has an error code.
+    pub fn perform(&mut self, request: Request) -> Result<(ReplyHeader, Vec<u8>)> {
+        let (header, body) = self.ask(request.clone())?;
+        ensure!(header.err == 0, "{request}: {}", header.err);
+        Ok((header, body))
+    }
+
+    /// Closes the session, and reads until the connection closes.
+    pub fn close(&mut self) -> Result<Vec<Item>> {
+        self.exchange_to_end(&[Request::new(OpCode::CloseSession, Vec::new())])
     }
 
     fn hello(&self, hello: &Hello) -> Vec<u8> {

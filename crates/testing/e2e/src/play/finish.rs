@@ -8,7 +8,7 @@ use crate::program::{Hello, Request, Value};
 use crate::tree::replies;
 use anyhow::{Result, bail, ensure};
 use jute::Reader;
-use wire::{OpCode, ReplyHeader};
+use wire::{Acl, Id, OpCode, ReplyHeader};
 
 /// Nodes that always exist, and cannot be deleted.
 const RESERVED: &[&str] = &["/", "/zookeeper", "/zookeeper/quota", "/zookeeper/config"];
@@ -21,8 +21,7 @@ impl Player<'_> {
         let paths = self.dump()?;
         self.close_sessions()?;
         self.delete(&paths)?;
-        let close = [Request::new(OpCode::CloseSession, Vec::new())];
-        self.supervisor.exchange_to_end(&close)?;
+        self.supervisor.close()?;
         Ok(())
     }
 
@@ -88,11 +87,9 @@ impl Player<'_> {
 
     fn close_session(&mut self, client: &mut Client) -> Result<()> {
         if !client.is_connected() {
-            let hello = Hello { again: true, ..Hello::new_session() };
-            client.connect(self.server.address(), &hello, &[])?;
+            client.connect(self.server.address(), &Hello::again(), &[])?;
         }
-        let close = Request::new(OpCode::CloseSession, Vec::new());
-        client.exchange_to_end(&[close])?;
+        client.close()?;
         Ok(())
     }
 
@@ -100,20 +97,12 @@ impl Player<'_> {
     /// nodes.
     fn delete(&mut self, paths: &[String]) -> Result<()> {
         let doomed = paths.iter().rev().filter(|path| !RESERVED.contains(&path.as_str()));
-        let mut requests: Vec<Request> = doomed
-            .map(|path| {
-                Request::new(OpCode::Delete, vec![Value::Text(path.clone()), Value::Int(-1)])
-            })
-            .collect();
-        for path in RESERVED {
-            let perms = if *path == "/zookeeper/config" { 1 } else { 31 };
-            let path = Value::Text((*path).to_owned());
-            let (data, version) = (Value::Bytes(Vec::new()), Value::Int(-1));
-            requests.push(Request::new(OpCode::SetData, vec![path.clone(), data, version.clone()]));
-            let world = ["world", "anyone"].map(|text| Value::Text(text.to_owned()));
-            let entry = [Value::Int(1), Value::Int(perms)].into_iter().chain(world);
-            let values = [path].into_iter().chain(entry).chain([version]).collect();
-            requests.push(Request::new(OpCode::SetAcl, values));
+        let mut requests: Vec<Request> = doomed.map(|path| Request::delete(path)).collect();
+        for &path in RESERVED {
+            let perms = if path == "/zookeeper/config" { 1 } else { 31 };
+            let acl = Value::acl(&[Acl { perms, id: Id::new("world", "anyone") }]);
+            requests.push(Request::set_data(path, Value::Bytes(Vec::new()), -1));
+            requests.push(Request::new(OpCode::SetAcl, vec![path.into(), acl, Value::Int(-1)]));
         }
         for batch in requests.chunks(BATCH) {
             self.supervise(batch)?;
@@ -125,10 +114,9 @@ impl Player<'_> {
 }
 
 fn reads(path: &str) -> [Request; 3] {
-    let path = || Value::Text(path.to_owned());
     [
-        Request::new(OpCode::GetChildren2, vec![path(), Value::Bool(false)]),
-        Request::new(OpCode::GetData, vec![path(), Value::Bool(false)]),
-        Request::new(OpCode::GetAcl, vec![path()]),
+        Request::read(OpCode::GetChildren2, path, false),
+        Request::read(OpCode::GetData, path, false),
+        Request::new(OpCode::GetAcl, vec![path.into()]),
     ]
 }

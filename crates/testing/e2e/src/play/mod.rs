@@ -16,11 +16,10 @@ pub use names::{Names, derived_password};
 pub use words::WORDS;
 
 use crate::coverage::Coverage;
-use crate::program::{Hello, Program, Request, Slot, Step, Value};
+use crate::program::{Hello, Program, Request, Slot, Step};
 use crate::raw::{self, Connection};
 use crate::servers::Server;
 use anyhow::{Context, Result, ensure};
-use wire::OpCode;
 
 /// What the clients saw, as text that can be compared with that of another server.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -80,28 +79,20 @@ impl Player<'_> {
         self.names.start_at(self.supervisor.last_zxid);
         for step in &program.steps {
             self.step(step)?;
-            let lines = std::mem::take(&mut self.lines);
-            self.transcript.steps.push(lines);
+            self.transcript.steps.push(std::mem::take(&mut self.lines));
         }
         self.finish()?;
-        let lines = std::mem::take(&mut self.lines);
-        self.transcript.steps.push(lines);
+        self.transcript.steps.push(std::mem::take(&mut self.lines));
         Ok(())
     }
 
     fn connect_supervisor(&mut self, hello: &Hello) -> Result<()> {
-        let auth = vec![
-            Value::Int(0),
-            Value::Text("digest".to_owned()),
-            Value::Bytes(SUPER_USER.as_bytes().to_vec()),
-        ];
-        let auth = Request::new(OpCode::Auth, auth).with_xid(wire::xid::AUTH);
         let address = self.server.address();
         let items = self.supervisor.connect(address, hello, &[])?;
         for item in items.iter().take(1) {
             self.lines.push(format!("supervisor {}", describe::item(item, &mut self.names)));
         }
-        let items = self.supervisor.exchange(&[auth])?;
+        let items = self.supervisor.exchange(&[Request::auth("digest", SUPER_USER)])?;
         ensure!(self.supervisor.is_connected(), "the supervisor was refused: {items:?}");
         Ok(())
     }
@@ -199,7 +190,7 @@ impl Player<'_> {
         self.clients.iter_mut().for_each(Client::abandon);
         self.supervisor.abandon();
         self.server.start_again()?;
-        self.connect_supervisor(&Hello { again: true, ..Hello::new_session() })
+        self.connect_supervisor(&Hello::again())
     }
 
     /// Reads what the other clients have received in this step. The client that performed the step

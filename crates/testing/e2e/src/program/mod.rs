@@ -4,6 +4,7 @@
 //! depends only on the program. A request is an opcode and a list of values whose encodings are
 //! concatenated. This can express any record, including malformed ones.
 
+mod requests;
 mod text;
 
 pub(crate) use text::hex;
@@ -78,6 +79,12 @@ impl Hello {
             seen: Seen::Zero,
             form: Form::New,
         }
+    }
+
+    /// A valid request to resume the client's session.
+    #[must_use]
+    pub fn again() -> Hello {
+        Hello { again: true, ..Hello::new_session() }
     }
 }
 

@@ -11,7 +11,6 @@ mod worker;
 use crate::ensemble::{Ensemble, SERVE_TIME_MAX};
 use crate::load::create;
 use crate::play::Client;
-use crate::program::{Hello, Request};
 use anyhow::{Context, Result, bail, ensure};
 use base::Rng;
 use sim_kit::checker::registers::{Asked, Registers, Session};
@@ -20,7 +19,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::Instant;
-use wire::OpCode;
 use worker::{RETRY_INTERVAL, Worker};
 
 /// How many clients and registers there are, and how clients read.
@@ -58,9 +56,6 @@ impl Shared {
         u64::try_from(self.start.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 }
-
-/// The scheme and credentials of the auth request that enables linearizable reads for a client.
-const LINEARIZABLE: (&str, &str) = ("reads", "linearizable");
 
 impl Load {
     /// Creates the registers, and starts the clients.
@@ -163,8 +158,7 @@ impl Drop for Load {
 
 /// Creates all registers.
 fn make(address: SocketAddr, shape: &Shape) -> Result<()> {
-    let mut client = Client::default();
-    client.connect(address, &Hello::new_session(), &[])?;
+    let mut client = Client::open(address)?;
     create(&mut client, request::ROOT, "")?;
     let first = request::data(0);
     let first = String::from_utf8(first)?;
@@ -173,6 +167,6 @@ fn make(address: SocketAddr, shape: &Shape) -> Result<()> {
             create(&mut client, &request::path(group, register), &first)?;
         }
     }
-    client.exchange_to_end(&[Request::new(OpCode::CloseSession, Vec::new())])?;
+    client.close()?;
     Ok(())
 }

@@ -30,29 +30,22 @@ pub(super) fn data(value: u64) -> Vec<u8> {
 
 pub(super) fn request(group: usize, asked: &Asked) -> Request {
     match asked {
-        Asked::Sync => Request::new(OpCode::Sync, vec![Value::Text(ROOT.to_owned())]),
+        Asked::Sync => Request::sync(ROOT),
         Asked::Read { register, watches, .. } => {
-            let values = vec![Value::Text(path(group, *register)), Value::Bool(*watches)];
-            Request::new(OpCode::GetData, values)
+            Request::read(OpCode::GetData, &path(group, *register), *watches)
         }
         Asked::Write(writes) => match &writes[..] {
             [one @ Write { value: Some(_), .. }] => part(group, one),
-            _ => {
-                let parts = writes.iter().map(|write| part(group, write)).collect();
-                Request::new(OpCode::Multi, vec![Value::Operations(parts)])
-            }
+            _ => Request::multi(writes.iter().map(|write| part(group, write)).collect()),
         },
     }
 }
 
 fn part(group: usize, write: &Write) -> Request {
-    let path = Value::Text(path(group, write.register));
-    let version = Value::Int(write.version.unwrap_or(-1));
+    let (path, version) = (path(group, write.register), write.version.unwrap_or(-1));
     match write.value {
-        Some(value) => {
-            Request::new(OpCode::SetData, vec![path, Value::Bytes(data(value)), version])
-        }
-        None => Request::new(OpCode::Check, vec![path, version]),
+        Some(value) => Request::set_data(&path, Value::Bytes(data(value)), version),
+        None => Request::new(OpCode::Check, vec![Value::Text(path), Value::Int(version)]),
     }
 }
 

@@ -1,7 +1,7 @@
 //! One client of the registers: its session, its connection, and its recorded history.
 
 use super::request::{answer, register, request};
-use super::{LINEARIZABLE, Shape, Shared};
+use super::{Shape, Shared};
 use crate::play::{Client, Item};
 use crate::program::{Hello, Request, Seen, Value};
 use anyhow::{Context, Result, bail, ensure};
@@ -116,10 +116,7 @@ impl Worker {
         let hello = Hello { again, seen: Seen::Last, ..Hello::new_session() };
         let mut first = Vec::new();
         if self.shape.linearizable_reads {
-            let (scheme, proof) = LINEARIZABLE;
-            let values =
-                vec![Value::Int(0), Value::Text(scheme.into()), Value::Bytes(proof.into())];
-            first.push(Request::new(OpCode::Auth, values).with_xid(wire::xid::AUTH));
+            first.push(Request::auth("reads", "linearizable"));
         }
         if again {
             first.push(self.set_watches()?);

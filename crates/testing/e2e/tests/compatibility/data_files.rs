@@ -16,8 +16,7 @@
 use anyhow::{Context, Result, ensure};
 use base::Rng;
 use e2e::generate::Dialect;
-use e2e::load::{End, Load, read_tree};
-use e2e::play::SUPER_DIGEST;
+use e2e::load::{self, End, Load, read_tree};
 use e2e::raw;
 use e2e::servers::{Config, Kind, Server, number_from, reference};
 use e2e::tree;
@@ -31,24 +30,12 @@ const WORKERS: usize = 4;
 const WRITES: usize = 600;
 
 fn config(compression: &str, snap_count: u64) -> Config {
-    let mut lines: Vec<String> = [
-        "tickTime=2000",
-        "minSessionTimeout=30000",
-        "maxSessionTimeout=120000",
-        "maxClientCnxns=0",
-        "4lw.commands.whitelist=*",
-        "extendedTypesEnabled=true",
-        "preAllocSize=64",
-        SUPER_DIGEST,
-    ]
-    .map(str::to_owned)
-    .into();
-    lines.push(format!("snapCount={snap_count}"));
+    let snap_count = format!("snapCount={snap_count}");
+    let mut config = load::config(&["tickTime=2000", "minSessionTimeout=30000", &snap_count]);
     if !compression.is_empty() {
-        lines.push(format!("snapshot.compression.method={compression}"));
+        config.lines.push(format!("snapshot.compression.method={compression}"));
     }
-    let properties = vec!["znode.container.checkIntervalMs=86400000".to_owned()];
-    Config { lines, properties }
+    config
 }
 
 /// The sessions and the owners of ephemeral nodes, which a server must restore from its files.
@@ -85,16 +72,10 @@ fn digests(server: &Server) -> Result<BTreeMap<String, String>> {
     Ok(pairs.map(|(zxid, digest)| (zxid.to_owned(), digest.to_owned())).collect())
 }
 
-fn mismatches(server: &Server) -> Result<u32> {
-    let reply = raw::word(server.address(), "mntr")?;
-    let line = reply.lines().find_map(|line| line.strip_prefix("zk_digest_mismatches_count\t"));
-    Ok(line.context("no count of mismatches")?.parse()?)
-}
-
 /// How many digest mismatches a server may count when a ZooKeeper snapshot has one wrong digest.
 /// ZooKeeper counts two, because it also compares the snapshot's digest with the transaction's
 /// digest.
-fn mismatches_max(kind: &Kind) -> u32 {
+fn mismatches_max(kind: &Kind) -> u64 {
     if kind.is_ours() { 1 } else { 2 }
 }
 
@@ -137,11 +118,10 @@ fn compare(left: &Server, right: &Server, seen: &mut Seen) -> Result<tree::Tree>
     ensure!(left_state == right_state, "{left_state:?} is not {right_state:?}");
     seen.ephemerals += left_state.ephemerals.len();
     let (left_tree, right_tree) = (read_tree(left.address())?, read_tree(right.address())?);
-    if let Some(difference) = tree::difference(&left_tree, &right_tree) {
-        anyhow::bail!("{} and {} differ:\n{difference}", left.kind(), right.kind());
-    }
-    let counts = (mismatches(left)?, mismatches(right)?);
     let kinds = (left.kind(), right.kind());
+    tree::check_equal(&left_tree, &right_tree).with_context(|| format!("{kinds:?}"))?;
+    let counts =
+        (raw::digest_mismatches(left.address())?, raw::digest_mismatches(right.address())?);
     let is_sealed_early = seen.starts_on_theirs()
         && (1..=mismatches_max(kinds.0)).contains(&counts.0)
         && (1..=mismatches_max(kinds.1)).contains(&counts.1);

@@ -4,14 +4,14 @@
 //! restarts from its log, and must have the same tree and the same digests.
 
 use anyhow::{Context, Result, ensure};
-use e2e::load::{create, read_tree, supervisor};
-use e2e::play::{Client, Item, SUPER_DIGEST};
+use e2e::load::{self, create, read_tree, supervisor};
+use e2e::play::{Client, Item};
 use e2e::program::{Hello, Password, Request, Value};
 use e2e::raw::{self, Connection, Received, framed};
 use e2e::servers::{Config, Kind, Server};
 use e2e::tree;
 use jute::{Decode, Reader};
-use wire::{Acl, ConnectResponse, MultiHeader, OpCode, ReplyHeader, Stat};
+use wire::{Acl, ConnectResponse, MultiHeader, OpCode, Stat};
 
 const MARSHALLING: i32 = -5;
 const UNIMPLEMENTED: i32 = -6;
@@ -19,75 +19,34 @@ const BAD_ARGUMENTS: i32 = -8;
 const INVALID_ACL: i32 = -114;
 
 /// Runs `misbehave` alongside another client, which must be served as before.
-fn check(misbehave: impl FnOnce(&Server, &mut Client) -> Result<()>) {
-    if let Err(error) = run(misbehave) {
-        panic!("{error:#}");
-    }
-}
-
-fn run(misbehave: impl FnOnce(&Server, &mut Client) -> Result<()>) -> Result<()> {
-    let lines = [
-        "tickTime=2000",
-        "maxSessionTimeout=120000",
-        "maxClientCnxns=0",
-        "4lw.commands.whitelist=*",
-        "extendedTypesEnabled=true",
-        "preAllocSize=64",
-        "snapCount=1000000",
-        SUPER_DIGEST,
-    ];
+fn check(misbehave: impl FnOnce(&Server, &mut Client) -> Result<()>) -> Result<()> {
     let properties = vec!["znode.container.checkIntervalMs=50".to_owned()];
-    let config = Config { lines: lines.map(str::to_owned).into(), properties };
+    let config = Config { properties, ..load::config(&["tickTime=2000", "snapCount=1000000"]) };
     let mut server = Server::start(Kind::QUORATE, config)?;
     let mut bystander = supervisor(server.address())?;
     create(&mut bystander, "/before", "")?;
-    let mut client = connect(&server)?;
+    let mut client = Client::open(server.address())?;
     misbehave(&server, &mut client).with_context(|| server.log_tail())?;
     create(&mut bystander, "/after", "").context("the bystander")?;
     let before = read_tree(server.address())?;
     server.kill()?;
     server.start_again()?;
-    let after = read_tree(server.address())?;
-    ensure!(before == after, "{}", tree::difference(&before, &after).unwrap_or_default());
-    let mntr = raw::word(server.address(), "mntr")?;
-    ensure!(mntr.contains("zk_digest_mismatches_count\t0\n"), "digests do not match");
+    tree::check_equal(&before, &read_tree(server.address())?)?;
+    ensure!(raw::digest_mismatches(server.address())? == 0, "digests do not match");
     create(&mut supervisor(server.address())?, "/again", "")?;
     Ok(())
 }
 
-fn connect(server: &Server) -> Result<Client> {
-    let mut client = Client::default();
-    client.connect(server.address(), &Hello::new_session(), &[])?;
-    ensure!(client.is_connected(), "no session");
-    Ok(client)
-}
-
-fn text(path: &str) -> Value {
-    Value::Text(path.to_owned())
-}
-
-fn open() -> Value {
-    let mut bytes = Vec::new();
-    jute::Writer::new(&mut bytes).vector(&Acl::open());
-    Value::Raw(bytes)
-}
-
 /// A create request with the given opcode and an open ACL.
 fn create_with(op: OpCode, path: &str, flags: i32) -> Request {
-    let mut values = vec![text(path), Value::Bytes(b"x".to_vec()), open(), Value::Int(flags)];
-    values.extend((op == OpCode::CreateTtl).then_some(Value::Long(3_600_000)));
-    Request::new(op, values)
+    Request::create(op, path, Value::Bytes(b"x".to_vec()), flags)
 }
 
 /// A createTTL request with an open ACL.
 fn create_ttl(path: &str, flags: i32, ttl: i64) -> Request {
-    let values = vec![text(path), Value::Null, open(), Value::Int(flags), Value::Long(ttl)];
+    let acl = Value::acl(&Acl::open());
+    let values = vec![path.into(), Value::Null, acl, Value::Int(flags), Value::Long(ttl)];
     Request::new(OpCode::CreateTtl, values)
-}
-
-/// Sends one request, and returns its reply.
-fn ask(client: &mut Client, request: Request) -> Result<(ReplyHeader, Vec<u8>)> {
-    Ok(tree::answers(client, &[request])?.remove(0))
 }
 
 /// Sends one request that must make the server close the connection. Returns the error code of the
@@ -102,8 +61,7 @@ fn ask_to_end(client: &mut Client, request: Request) -> Result<i32> {
 
 /// Waits until the server has deleted a node by itself.
 fn wait_until_gone(client: &mut Client, path: &str) -> Result<()> {
-    let (header, _) =
-        ask(client, Request::new(OpCode::Exists, vec![text(path), Value::Bool(true)]))?;
+    let (header, _) = client.ask(Request::read(OpCode::Exists, path, true))?;
     if header.err != 0 {
         return Ok(());
     }
@@ -115,46 +73,43 @@ fn wait_until_gone(client: &mut Client, path: &str) -> Result<()> {
 /// Checks that a node is a container: the server deletes it once its last child is deleted.
 fn is_container(client: &mut Client, path: &str) -> Result<()> {
     let child = format!("{path}/child");
-    ensure!(ask(client, create_with(OpCode::Create, &child, 0))?.0.err == 0, "no child");
-    let delete = Request::new(OpCode::Delete, vec![text(&child), Value::Int(-1)]);
-    ensure!(ask(client, delete)?.0.err == 0, "the child stays");
+    client.perform(create_with(OpCode::Create, &child, 0))?;
+    client.perform(Request::delete(&child))?;
     wait_until_gone(client, path)
 }
 
 #[test]
-fn create_ttl_with_non_ttl_flags_is_refused() {
+fn create_ttl_with_non_ttl_flags_is_refused() -> Result<()> {
     check(|_, client| {
         for flags in 0..=4 {
             // Try negative TTLs too: the non-TTL create modes are stored with a negative TTL, and
             // ZooKeeper accepts such a TTL in this request.
             for ttl in [3_600_000, 0, -1, i64::MIN] {
-                let (header, _) = ask(client, create_ttl("/a", flags, ttl))?;
+                let (header, _) = client.ask(create_ttl("/a", flags, ttl))?;
                 ensure!(header.err == BAD_ARGUMENTS, "flags {flags} ttl {ttl}: {}", header.err);
             }
         }
-        ensure!(ask(client, create_with(OpCode::CreateTtl, "/a", 5))?.0.err == 0);
+        client.perform(create_with(OpCode::CreateTtl, "/a", 5))?;
         Ok(())
-    });
+    })
 }
 
 #[test]
-fn a_create_with_the_flags_of_a_container_makes_one() {
+fn a_create_with_the_flags_of_a_container_makes_one() -> Result<()> {
     check(|_, client| {
         for op in [OpCode::Create, OpCode::Create2] {
-            let (header, _) = ask(client, create_with(op, "/c", 4))?;
-            ensure!(header.err == 0, "{op:?}: {}", header.err);
+            client.perform(create_with(op, "/c", 4))?;
             is_container(client, "/c")?;
         }
         Ok(())
-    });
+    })
 }
 
 #[test]
-fn a_container_with_other_flags_is_a_container() {
+fn a_container_with_other_flags_is_a_container() -> Result<()> {
     check(|_, client| {
         for flags in [0, 1, 2, 3] {
-            let (header, body) = ask(client, create_with(OpCode::CreateContainer, "/c", flags))?;
-            ensure!(header.err == 0, "flags {flags}: {}", header.err);
+            let (_, body) = client.perform(create_with(OpCode::CreateContainer, "/c", flags))?;
             let mut reader = Reader::new(&body);
             let path = reader.string()?.context("no path")?.into_owned();
             ensure!(path.len() == if flags >= 2 { 12 } else { 2 }, "flags {flags}: {path}");
@@ -162,50 +117,50 @@ fn a_container_with_other_flags_is_a_container() {
             is_container(client, &path)?;
         }
         Ok(())
-    });
+    })
 }
 
 #[test]
-fn server_only_opcodes_close_the_connection() {
+fn server_only_opcodes_close_the_connection() -> Result<()> {
     check(|server, client| {
-        let container = Request::new(OpCode::DeleteContainer, vec![text("/before")]);
+        let container = Request::new(OpCode::DeleteContainer, vec!["/before".into()]);
         ensure!(ask_to_end(client, container)? == UNIMPLEMENTED);
         let session = Request::new(OpCode::CreateSession, vec![Value::Int(30_000)]);
-        ensure!(ask_to_end(&mut connect(server)?, session)? == UNIMPLEMENTED);
+        ensure!(ask_to_end(&mut Client::open(server.address())?, session)? == UNIMPLEMENTED);
         ensure!(read_tree(server.address())?.contains_key("/before"), "it was deleted");
         Ok(())
-    });
+    })
 }
 
 #[test]
-fn a_truncated_write_gets_its_own_zxid() {
+fn a_truncated_write_gets_its_own_zxid() -> Result<()> {
     check(|_, client| {
         let mut last = client.last_zxid;
-        let set = vec![text("/before"), Value::Bytes(b"data".to_vec()), Value::Int(-1)];
+        let open = Value::acl(&Acl::open());
         let whole = [
             create_with(OpCode::Create, "/cut", 0),
             create_with(OpCode::Create2, "/cut", 0),
             create_with(OpCode::CreateContainer, "/cut", 4),
             create_with(OpCode::CreateTtl, "/cut", 5),
-            Request::new(OpCode::Delete, vec![text("/before"), Value::Int(-1)]),
-            Request::new(OpCode::SetData, set),
-            Request::new(OpCode::SetAcl, vec![text("/before"), open(), Value::Int(-1)]),
+            Request::delete("/before"),
+            Request::set_data("/before", Value::Bytes(b"data".to_vec()), -1),
+            Request::new(OpCode::SetAcl, vec!["/before".into(), open, Value::Int(-1)]),
         ];
         for request in whole {
             for cut in [1, 3, 5, 1000] {
-                let (header, _) = ask(client, Request { cut, ..request.clone() })?;
+                let (header, _) = client.ask(Request { cut, ..request.clone() })?;
                 ensure!(header.err == MARSHALLING, "{request:?} cut={cut}: {}", header.err);
                 ensure!(header.zxid > last, "zxid {} after {last}", header.zxid);
                 last = header.zxid;
             }
         }
-        ensure!(ask(client, create_with(OpCode::Create, "/whole", 0))?.0.zxid == last + 1);
+        ensure!(client.ask(create_with(OpCode::Create, "/whole", 0))?.0.zxid == last + 1);
         Ok(())
-    });
+    })
 }
 
 #[test]
-fn a_malformed_quota_does_not_block_writes() {
+fn a_malformed_quota_does_not_block_writes() -> Result<()> {
     check(|server, client| {
         let mut quotas = supervisor(server.address())?;
         let texts = ["garbage", "count=x,bytes=y", "", "=,=,=", "count=99999999999999999999"];
@@ -215,18 +170,17 @@ fn a_malformed_quota_does_not_block_writes() {
             create(&mut quotas, &format!("{node}/zookeeper_limits"), quota)?;
             create(&mut quotas, &format!("{node}/zookeeper_stats"), quota)?;
             let path = format!("/q{number}");
-            ensure!(ask(client, create_with(OpCode::Create, &path, 0))?.0.err == 0, "{quota}");
+            client.perform(create_with(OpCode::Create, &path, 0)).context(quota)?;
             let below = create_with(OpCode::Create, &format!("{path}/below"), 0);
-            ensure!(ask(client, below)?.0.err == 0, "{quota}");
-            let values = vec![text(&path), Value::Filled(100), Value::Int(-1)];
-            ensure!(ask(client, Request::new(OpCode::SetData, values))?.0.err == 0, "{quota}");
+            client.perform(below).context(quota)?;
+            client.perform(Request::set_data(&path, Value::Filled(100), -1)).context(quota)?;
         }
         Ok(())
-    });
+    })
 }
 
 #[test]
-fn a_wrong_password_does_not_disconnect_the_session_owner() {
+fn a_wrong_password_does_not_disconnect_the_session_owner() -> Result<()> {
     check(|server, owner| {
         let session = owner.session.clone().context("no session")?;
         let mut thief = Client::of(session.clone());
@@ -237,44 +191,39 @@ fn a_wrong_password_does_not_disconnect_the_session_owner() {
         };
         let answer = ConnectResponse::decode(&mut Reader::new(frame))?;
         ensure!(answer.session_id == 0, "session {:#x}", answer.session_id);
-        ensure!(ask(owner, create_with(OpCode::Create, "/owned", 1))?.0.err == 0);
+        owner.perform(create_with(OpCode::Create, "/owned", 1))?;
         Ok(())
-    });
+    })
 }
 
 #[test]
-fn pipelined_writes_to_the_root_and_its_children_are_consistent() {
+fn pipelined_writes_to_the_root_and_its_children_are_consistent() -> Result<()> {
     check(|_, client| {
-        let set = |path| {
-            let values = vec![text(path), Value::Bytes(b"root".to_vec()), Value::Int(-1)];
-            Request::new(OpCode::SetData, values)
-        };
+        let set = |path| Request::set_data(path, Value::Bytes(b"root".to_vec()), -1);
         let create = |path| create_with(OpCode::Create, path, 0);
         let operations = vec![create("/m"), set("/"), create("/n")];
         let batch = [
             create("/a"),
             set("/"),
             create_with(OpCode::Create, "/s-", 2),
-            Request::new(OpCode::Delete, vec![text("/a"), Value::Int(-1)]),
+            Request::delete("/a"),
             set("/"),
-            Request::new(OpCode::Multi, vec![Value::Operations(operations)]),
+            Request::multi(operations),
             create_with(OpCode::Create, "/s-", 2),
         ];
         let replies = tree::answers(client, &batch)?;
         ensure!(replies.iter().all(|(header, _)| header.err == 0), "{replies:?}");
         // The root's children are /zookeeper, /before, two sequential znodes, /m and /n.
-        let exists = Request::new(OpCode::Exists, vec![text("/"), Value::Bool(false)]);
-        let stat = Stat::decode(&mut Reader::new(&ask(client, exists)?.1))?;
+        let exists = Request::read(OpCode::Exists, "/", false);
+        let stat = Stat::decode(&mut Reader::new(&client.ask(exists)?.1))?;
         ensure!(stat.version == 3 && stat.num_children == 6, "{stat:?}");
         Ok(())
-    });
+    })
 }
 
 /// Sends a multi, and returns the error of each operation.
 fn multi(client: &mut Client, operations: Vec<Request>) -> Result<Vec<i32>> {
-    let request = Request::new(OpCode::Multi, vec![Value::Operations(operations)]);
-    let (header, body) = ask(client, request)?;
-    ensure!(header.err == 0, "the multi has the error {}", header.err);
+    let (_, body) = client.perform(Request::multi(operations))?;
     let mut reader = Reader::new(&body);
     let mut errors = Vec::new();
     loop {
@@ -288,22 +237,27 @@ fn multi(client: &mut Client, operations: Vec<Request>) -> Result<Vec<i32>> {
 }
 
 #[test]
-fn a_multi_rejects_operations_that_are_invalid_alone() {
+fn a_multi_rejects_operations_that_are_invalid_alone() -> Result<()> {
     check(|_, client| {
         let good = || create_with(OpCode::Create, "/good", 0);
         for ttl in [3_600_000, -1] {
             let errors = multi(client, vec![good(), create_ttl("/a", 0, ttl)])?;
             ensure!(errors == [0, BAD_ARGUMENTS], "ttl {ttl}: {errors:?}");
         }
-        let values = vec![text("/a"), Value::Null, Value::Null, Value::Int(0)];
+        let values = vec!["/a".into(), Value::Null, Value::Null, Value::Int(0)];
         let errors = multi(client, vec![Request::new(OpCode::Create, values), good()])?;
         ensure!(errors == [INVALID_ACL, -2], "{errors:?}");
         Ok(())
-    });
+    })
+}
+
+/// Whether the server has replied with an error, or has closed the connection without a reply.
+fn is_refusal(items: &[Item]) -> bool {
+    matches!(items, [Item::Reply { header, .. }, ..] if header.err != 0) || items == [Item::Closed]
 }
 
 #[test]
-fn a_multi_of_ten_thousand_multis_is_refused() {
+fn a_multi_of_ten_thousand_multis_is_refused() -> Result<()> {
     check(|server, client| {
         let mut body = Vec::new();
         for _ in 0..10_000 {
@@ -313,16 +267,11 @@ fn a_multi_of_ten_thousand_multis_is_refused() {
         }
         for op in [OpCode::Multi, OpCode::MultiRead] {
             let items = client.exchange(&[Request::new(op, vec![Value::Raw(body.clone())])])?;
-            let refused = match &items[..] {
-                [Item::Reply { header, .. }, ..] => header.err != 0,
-                [Item::Closed] => true,
-                _ => false,
-            };
-            ensure!(refused, "{op:?}: {items:?}");
-            *client = connect(server)?;
+            ensure!(is_refusal(&items), "{op:?}: {items:?}");
+            *client = Client::open(server.address())?;
         }
         Ok(())
-    });
+    })
 }
 
 /// Reads until the server closes the connection, which it must do.
@@ -333,7 +282,7 @@ fn end(connection: &mut Connection) -> Result<Vec<u8>> {
 }
 
 #[test]
-fn invalid_frame_lengths_close_the_connection() {
+fn invalid_frame_lengths_close_the_connection() -> Result<()> {
     check(|server, client| {
         for length in [-1, i32::MIN, i32::MAX, 0x0010_0000, 0x7f00_0000] {
             let mut connection = server.connect()?;
@@ -343,37 +292,32 @@ fn invalid_frame_lengths_close_the_connection() {
             ensure!(end(&mut connection)?.is_empty(), "length {length} is answered");
         }
         for length in [-1, i32::MIN, i32::MAX] {
-            let mut client = connect(server)?;
+            let mut client = Client::open(server.address())?;
             let items = client.send_to_end(&length.to_be_bytes())?;
             ensure!(items == [Item::Closed], "length {length}: {items:?}");
         }
-        ensure!(ask(client, create_with(OpCode::Create, "/fine", 0))?.0.err == 0);
+        client.perform(create_with(OpCode::Create, "/fine", 0))?;
         Ok(())
-    });
+    })
 }
 
 #[test]
-fn invalid_lengths_inside_a_request_are_rejected() {
+fn invalid_lengths_inside_a_request_are_rejected() -> Result<()> {
     check(|server, _| {
         for length in [-2, i32::MIN, i32::MAX, 1_000_000] {
             for op in [OpCode::Create, OpCode::SetData, OpCode::GetData, OpCode::SetWatches] {
-                let mut client = connect(server)?;
+                let mut client = Client::open(server.address())?;
                 let values = vec![Value::Int(length), Value::Raw(b"/abc".to_vec())];
                 let items = client.exchange(&[Request::new(op, values)])?;
-                let refused = match &items[..] {
-                    [Item::Reply { header, .. }, ..] => header.err != 0,
-                    [Item::Closed] => true,
-                    _ => false,
-                };
-                ensure!(refused, "{op:?} with {length}: {items:?}");
+                ensure!(is_refusal(&items), "{op:?} with {length}: {items:?}");
             }
         }
         Ok(())
-    });
+    })
 }
 
 #[test]
-fn idle_and_partial_connections_do_not_block_other_clients() {
+fn idle_and_partial_connections_do_not_block_other_clients() -> Result<()> {
     check(|server, client| {
         let mut hello = Vec::new();
         jute::Writer::new(&mut hello).int(0).long(0).int(30_000).long(0).buffer(Some(&[0; 16]));
@@ -396,7 +340,7 @@ fn idle_and_partial_connections_do_not_block_other_clients() {
         }
         for number in 0..20 {
             let path = format!("/served{number}");
-            ensure!(ask(client, create_with(OpCode::Create, &path, 0))?.0.err == 0);
+            client.perform(create_with(OpCode::Create, &path, 0))?;
         }
         for connection in &mut open {
             connection.shutdown_write();
@@ -404,5 +348,5 @@ fn idle_and_partial_connections_do_not_block_other_clients() {
         }
         ensure!(!read_tree(server.address())?.contains_key("/half"), "half a request was done");
         Ok(())
-    });
+    })
 }

@@ -33,33 +33,19 @@ fn session(ensemble: &Ensemble, n: usize, reads: &str) -> Result<Client> {
 /// The request with which a client chooses how its reads are served: an addAuth with the scheme
 /// `reads`.
 fn read_mode_request(reads: &str) -> Request {
-    let data = Value::Bytes(reads.as_bytes().to_vec());
-    let values = vec![Value::Int(0), Value::Text("reads".to_owned()), data];
-    Request::new(OpCode::Auth, values).with_xid(wire::xid::AUTH)
+    Request::auth("reads", reads)
 }
 
 fn get() -> Request {
-    Request::new(OpCode::GetData, vec![Value::Text("/x".to_owned()), Value::Bool(false)])
+    Request::read(OpCode::GetData, "/x", false)
 }
 
 fn set(number: i32) -> Request {
-    let data = Value::Bytes(number.to_be_bytes().to_vec());
-    Request::new(OpCode::SetData, vec![Value::Text("/x".to_owned()), data, Value::Int(-1)])
+    Request::set_data("/x", Value::Bytes(number.to_be_bytes().to_vec()), -1)
 }
 
 fn create() -> Request {
-    let world = [Value::Int(1), Value::Int(31)];
-    let anyone = ["world", "anyone"].map(|text| Value::Text(text.to_owned()));
-    let mut values = vec![Value::Text("/x".to_owned()), Value::Bytes(vec![0; 4])];
-    values.extend(world.into_iter().chain(anyone).chain([Value::Int(0)]));
-    Request::new(OpCode::Create, values)
-}
-
-fn write(writer: &mut Client, request: Request) -> Result<()> {
-    let items = writer.exchange(&[request])?;
-    let acknowledged = matches!(&items[0], Item::Reply { header, .. } if header.err == 0);
-    ensure!(acknowledged, "the write is answered with {items:?}");
-    Ok(())
+    Request::create(OpCode::Create, "/x", Value::Bytes(vec![0; 4]), 0)
 }
 
 /// The number in the reply to a read.
@@ -93,7 +79,7 @@ fn reads_at_a_member_that_lags(members: &[(Kind, PeerType)]) -> Result<()> {
         for _ in 0..ROUNDS {
             last += 1;
             ensemble.pause(n)?;
-            write(&mut writer, set(last))?;
+            writer.perform(set(last))?;
             reader.send_with_barrier(&[get()]);
             local.send_with_barrier(&[get()]);
             ensemble.resume(n)?;
@@ -143,7 +129,7 @@ fn has_no_quorum(kind: Kind) -> Result<()> {
     let leader = ensemble.wait_for_leader()?;
     let mut reader = session(&ensemble, leader, "linearizable")?;
     let mut local = session(&ensemble, leader, "local")?;
-    write(&mut local, create())?;
+    local.perform(create())?;
     assert_eq!(number(&reader.exchange(&[get()])?)?, 0);
     for n in (0..3).filter(|n| *n != leader) {
         ensemble.pause(n)?;
@@ -160,9 +146,7 @@ fn zookeeper_rejects_linearizable_mode_and_quorate_rejects_unknown_modes() {
     let mut ensemble = Ensemble::new(&[OURS, JAVA], faults::config()).unwrap();
     ensemble.start_all().unwrap();
     for (n, reads) in [(0, "sometimes"), (1, "linearizable")] {
-        let mut client = Client::default();
-        let (address, hello) = (ensemble.address(n), Hello::new_session());
-        client.connect(address, &hello, &[]).unwrap();
+        let mut client = Client::open(ensemble.address(n)).unwrap();
         let items = client.exchange_to_end(&[read_mode_request(reads)]).unwrap();
         let [Item::Reply { header, .. }, Item::Closed] = &items[..] else { panic!("{items:?}") };
         assert_eq!(header.err, ErrorCode::AuthFailed.number(), "member {}", n + 1);

@@ -4,14 +4,13 @@
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
 use e2e::faults;
+use e2e::operator::wait_within;
 use e2e::play::{Client, Item};
 use e2e::program::{Hello, Request, Value};
 use e2e::raw;
 use e2e::servers::Kind;
-use e2e::tree;
 use jute::Reader;
 use std::net::SocketAddr;
-use std::thread;
 use std::time::{Duration, Instant};
 use wire::{ConnectResponse, OpCode};
 
@@ -25,8 +24,6 @@ const SESSION_EXPIRED: i32 = -112;
 const SHORT_TIMEOUT_MS: i32 = 1_000;
 /// The maximum time until such a session expires. Its server checks for expiry once per tick.
 const EXPIRY_TIME_MAX: Duration = Duration::from_secs(10);
-/// The time between two checks of a condition.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Records what the clients of a member see, and how many transactions each step takes.
 struct Recorder<'a> {
@@ -51,9 +48,7 @@ impl Recorder<'_> {
 
     /// The number of transactions that this member has applied since the last call.
     fn ordered(&mut self) -> Result<i64> {
-        let reply = raw::word(self.address(), "srvr")?;
-        let zxid = reply.lines().find_map(|line| line.strip_prefix("Zxid: 0x"));
-        let zxid = i64::from_str_radix(zxid.context("no zxid")?, 16)?;
+        let zxid = i64::from_str_radix(&raw::field(self.address(), "srvr", "Zxid: 0x")?, 16)?;
         let before = std::mem::replace(&mut self.zxid, zxid);
         Ok(zxid - before)
     }
@@ -78,21 +73,18 @@ impl Recorder<'_> {
 
     /// Waits until this member has applied everything that the others have.
     fn catch_up(&mut self) -> Result<()> {
-        let mut client = Client::default();
-        client.connect(self.address(), &Hello::new_session(), &[])?;
+        let mut client = Client::open(self.address())?;
         // Write once first. Otherwise the member may still report a zxid of the previous epoch, and
         // later transactions could not be counted from that zxid.
         let path = format!("/{}-caught-up-{:x}", self.of, self.zxid);
         let outcome = self.ask(&mut client, create(OpCode::Create, &path, 0))?;
         ensure!(outcome == "0", "no write: {outcome}");
-        client.exchange_to_end(&[Request::new(OpCode::CloseSession, Vec::new())])?;
+        client.close()?;
         self.ordered().map(drop)
     }
 
     fn open(&mut self, timeout_ms: i32) -> Result<Client> {
-        let mut client = Client::default();
-        let hello = Hello { timeout_ms, ..Hello::new_session() };
-        client.connect(self.address(), &hello, &[])?;
+        let client = Client::open_with_timeout(self.address(), timeout_ms)?;
         let session = client.session.as_ref().context("no session")?;
         ensure!(session.id >> 56 == self.of as i64 + 1, "an id of another server");
         self.record("opened")?;
@@ -101,7 +93,7 @@ impl Recorder<'_> {
 
     fn ask(&mut self, client: &mut Client, request: Request) -> Result<String> {
         let op = OpCode::from_number(request.op).context("no such operation")?;
-        let (header, body) = tree::answers(client, &[request])?.remove(0);
+        let (header, body) = client.ask(request)?;
         if op != OpCode::Multi {
             return Ok(header.err.to_string());
         }
@@ -122,8 +114,7 @@ impl Recorder<'_> {
     /// Resumes a client's session at a member, and returns the outcome as text.
     fn renew(&mut self, client: &mut Client, at: usize) -> Result<String> {
         client.drop_connection()?;
-        let hello = Hello { again: true, ..Hello::new_session() };
-        let items = client.connect(self.ensemble.address(at), &hello, &[])?;
+        let items = client.connect(self.ensemble.address(at), &Hello::again(), &[])?;
         Ok(match items.first() {
             Some(Item::Hello(frame)) => {
                 let answer = ConnectResponse::decode(&mut Reader::new(frame))?;
@@ -139,9 +130,7 @@ impl Recorder<'_> {
     }
 
     fn local_sessions(&self) -> Result<u32> {
-        let reply = raw::word(self.address(), "mntr")?;
-        let count = reply.lines().find_map(|line| line.strip_prefix("zk_local_sessions\t"));
-        Ok(count.context("no count")?.parse()?)
+        Ok(self.ensemble.metric(self.of, "local_sessions")?.parse()?)
     }
 
     /// Records how many sessions the member's four-letter words show.
@@ -163,7 +152,7 @@ impl Recorder<'_> {
     }
 
     fn close(&mut self, client: &mut Client) -> Result<i32> {
-        let items = client.exchange_to_end(&[Request::new(OpCode::CloseSession, Vec::new())])?;
+        let items = client.close()?;
         let [Item::Reply { header, .. }, Item::Closed] = &items[..] else {
             anyhow::bail!("the session's end is answered with {items:?} after {:#?}", self.lines);
         };
@@ -172,14 +161,7 @@ impl Recorder<'_> {
 }
 
 fn create(op: OpCode, path: &str, flags: i32) -> Request {
-    let mut acl = Vec::new();
-    jute::Writer::new(&mut acl).vector(&wire::Acl::open());
-    let path = Value::Text(path.to_owned());
-    Request::new(op, vec![path, Value::Bytes(Vec::new()), Value::Raw(acl), Value::Int(flags)])
-}
-
-fn multi(parts: Vec<Request>) -> Request {
-    Request::new(OpCode::Multi, vec![Value::Operations(parts)])
+    Request::create(op, path, Value::Bytes(Vec::new()), flags)
 }
 
 /// Records what clients see at a member. The first client creates no ephemeral node. Each of the
@@ -203,7 +185,7 @@ fn observe(ensemble: &Ensemble, of: usize, upgrading: bool) -> Result<Vec<String
     let asked = [
         create(OpCode::Create, &format!("/a{of}"), EPHEMERAL),
         create(OpCode::Create2, &format!("/b{of}"), EPHEMERAL),
-        multi(vec![
+        Request::multi(vec![
             create(OpCode::Create, &format!("/c{of}"), 0),
             create(OpCode::Create, &format!("/d{of}"), EPHEMERAL),
         ]),
@@ -237,10 +219,8 @@ fn expire(ensemble: &Ensemble, of: usize) -> Result<()> {
     ensure!(recorder.local_sessions()? == others + 1, "the session is not counted");
     let start = Instant::now();
     silent.drop_connection()?;
-    while recorder.local_sessions()? > others {
-        ensure!(start.elapsed() < EXPIRY_TIME_MAX, "member {}: it lives on", of + 1);
-        thread::sleep(POLL_INTERVAL);
-    }
+    let what = format!("the session expires at member {}", of + 1);
+    wait_within(EXPIRY_TIME_MAX, &what, || Ok(recorder.local_sessions()? <= others))?;
     ensure!(start.elapsed() >= Duration::from_millis(900), "member {}: too early", of + 1);
     let outcome = recorder.renew(&mut silent, of)?;
     ensure!(outcome == "refused" && recorder.ordered()? == 0, "member {}: {outcome}", of + 1);

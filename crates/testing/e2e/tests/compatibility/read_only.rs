@@ -5,15 +5,14 @@ use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
 use e2e::faults;
 use e2e::load::create;
+use e2e::operator::wait_within;
 use e2e::play::{Client, Item};
 use e2e::program::{Form, Hello, Request, Value};
 use e2e::raw;
 use e2e::servers::Kind;
-use e2e::tree;
 use jute::Reader;
 use std::net::SocketAddr;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use wire::{ConnectResponse, OpCode};
 
 const JAVA: Kind = Kind::Reference38;
@@ -22,8 +21,6 @@ const RAFT: Kind = Kind::RAFT;
 /// The maximum time until read-only mode begins. A leader takes a few ticks to detect the loss of
 /// its quorum, and the mode begins two seconds later.
 const BEGIN_TIME_MAX: Duration = Duration::from_secs(30);
-/// The time between two checks of a condition.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 fn hello(form: Form) -> Hello {
     Hello { form, ..Hello::new_session() }
@@ -43,47 +40,35 @@ fn connect(client: &mut Client, address: SocketAddr, hello: &Hello) -> Result<St
     })
 }
 
-fn ask(client: &mut Client, request: Request) -> Result<(i32, usize)> {
-    let (header, body) = tree::answers(client, &[request])?.remove(0);
-    Ok((header.err, body.len()))
-}
-
-fn text(path: &str) -> Value {
-    Value::Text(path.to_owned())
-}
-
 /// One request of each kind that a client can send about a node.
 fn requests() -> Vec<Request> {
-    let mut acl = Vec::new();
-    jute::Writer::new(&mut acl).vector(&wire::Acl::open());
-    let acl = || Value::Raw(acl.clone());
-    let made = |flags| vec![text("/new"), Value::Bytes(Vec::new()), acl(), Value::Int(flags)];
-    let any = || Value::Int(-1);
-    let ttl = [made(5), vec![Value::Long(1000)]].concat();
-    let delete = Request::new(OpCode::Delete, vec![text("/kept"), any()]);
+    let acl = || Value::acl(&wire::Acl::open());
+    let create = |op, flags| Request::create(op, "/new", Value::Bytes(Vec::new()), flags);
+    let ttl =
+        vec!["/new".into(), Value::Bytes(Vec::new()), acl(), Value::Int(5), Value::Long(1000)];
     let null = || Value::Null;
     vec![
-        Request::new(OpCode::GetData, vec![text("/kept"), Value::Bool(true)]),
-        Request::new(OpCode::Exists, vec![text("/none"), Value::Bool(true)]),
-        Request::new(OpCode::GetChildren, vec![text("/kept"), Value::Bool(true)]),
-        Request::new(OpCode::GetChildren2, vec![text("/kept"), Value::Bool(false)]),
-        Request::new(OpCode::GetAcl, vec![text("/kept")]),
-        Request::new(OpCode::AddWatch, vec![text("/kept"), Value::Int(0)]),
-        Request::new(OpCode::CheckWatches, vec![text("/kept"), Value::Int(3)]),
-        Request::new(OpCode::GetEphemerals, vec![text("/")]),
-        Request::new(OpCode::GetAllChildrenNumber, vec![text("/kept")]),
+        Request::read(OpCode::GetData, "/kept", true),
+        Request::read(OpCode::Exists, "/none", true),
+        Request::read(OpCode::GetChildren, "/kept", true),
+        Request::read(OpCode::GetChildren2, "/kept", false),
+        Request::new(OpCode::GetAcl, vec!["/kept".into()]),
+        Request::new(OpCode::AddWatch, vec!["/kept".into(), Value::Int(0)]),
+        Request::new(OpCode::CheckWatches, vec!["/kept".into(), Value::Int(3)]),
+        Request::new(OpCode::GetEphemerals, vec!["/".into()]),
+        Request::new(OpCode::GetAllChildrenNumber, vec!["/kept".into()]),
         Request::new(OpCode::WhoAmI, Vec::new()),
-        Request::new(OpCode::Create, made(0)),
-        Request::new(OpCode::Create, made(1)),
-        Request::new(OpCode::Create2, made(0)),
-        Request::new(OpCode::CreateContainer, made(4)),
+        create(OpCode::Create, 0),
+        create(OpCode::Create, 1),
+        create(OpCode::Create2, 0),
+        create(OpCode::CreateContainer, 4),
         Request::new(OpCode::CreateTtl, ttl),
-        delete.clone(),
-        Request::new(OpCode::SetData, vec![text("/kept"), Value::Bytes(b"new".to_vec()), any()]),
-        Request::new(OpCode::SetAcl, vec![text("/kept"), acl(), any()]),
-        Request::new(OpCode::Multi, vec![Value::Operations(vec![delete])]),
+        Request::delete("/kept"),
+        Request::set_data("/kept", Value::Bytes(b"new".to_vec()), -1),
+        Request::new(OpCode::SetAcl, vec!["/kept".into(), acl(), Value::Int(-1)]),
+        Request::multi(vec![Request::delete("/kept")]),
         Request::new(OpCode::Reconfig, vec![null(), null(), null(), Value::Long(-1)]),
-        Request::new(OpCode::Sync, vec![text("/kept")]),
+        Request::sync("/kept"),
     ]
 }
 
@@ -114,26 +99,19 @@ fn words(address: SocketAddr) -> Result<Vec<String>> {
 
 /// Waits until a member responds to `isro` with `answer`.
 fn wait_for(address: SocketAddr, answer: &str) -> Result<()> {
-    let start = Instant::now();
-    while raw::word(address, "isro")? != answer {
-        ensure!(start.elapsed() < BEGIN_TIME_MAX, "isro never says {answer}");
-        thread::sleep(POLL_INTERVAL);
-    }
-    Ok(())
+    wait_within(BEGIN_TIME_MAX, &format!("isro says {answer}"), || {
+        Ok(raw::word(address, "isro")? == answer)
+    })
 }
 
 /// Records everything that clients see at a member, from the loss of its quorum until it has one
 /// again.
 fn observe(ensemble: &mut Ensemble, of: usize) -> Result<Vec<String>> {
     let address = ensemble.address(of);
-    let mut writer = Client::default();
-    connect(&mut writer, address, &hello(Form::New))?;
+    let mut writer = Client::open(address)?;
     create(&mut writer, "/kept", "")?;
-    let mut acl = Vec::new();
-    jute::Writer::new(&mut acl).vector(&wire::Acl::open());
-    let values = vec![text("/mine"), Value::Bytes(Vec::new()), Value::Raw(acl), Value::Int(1)];
-    let (err, _) = ask(&mut writer, Request::new(OpCode::Create, values))?;
-    ensure!(err == 0, "the session is not upgraded: {err}");
+    let ephemeral = Request::create(OpCode::Create, "/mine", Value::Bytes(Vec::new()), 1);
+    writer.perform(ephemeral).context("the session is not upgraded")?;
     let global_session = writer.session.clone().context("no session")?;
     for other in (0..3).filter(|other| *other != of) {
         ensemble.kill(other)?;
@@ -153,7 +131,8 @@ fn observe(ensemble: &mut Ensemble, of: usize) -> Result<Vec<String>> {
     seen.push(format!("a new session {outcome}"));
     for request in requests() {
         let name = OpCode::from_number(request.op);
-        seen.push(format!("{name:?} {:?}", ask(&mut client, request)?));
+        let (header, body) = client.ask(request)?;
+        seen.push(format!("{name:?} {:?}", (header.err, body.len())));
     }
     seen.extend(words(address)?);
     let session = client.session.clone().context("no session")?;
@@ -163,7 +142,7 @@ fn observe(ensemble: &mut Ensemble, of: usize) -> Result<Vec<String>> {
     ensure!(client.session.as_ref() == Some(&session), "another session");
     let mut closing = Client::default();
     connect(&mut closing, address, &hello(Form::ReadOnly))?;
-    let items = closing.exchange_to_end(&[Request::new(OpCode::CloseSession, Vec::new())])?;
+    let items = closing.close()?;
     seen.push(match &items[..] {
         [Item::Reply { header, .. }, Item::Closed] => format!("closed {}", header.err),
         _ => format!("{items:?}"),

@@ -5,17 +5,15 @@
 //! maximum again whenever the znode with that number has been deleted. A Quorate leader refuses the
 //! create instead. Members of both kinds can follow either leader.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use e2e::ensemble::Ensemble;
 use e2e::faults;
-use e2e::load::read_synced_tree;
 use e2e::play::Client;
-use e2e::program::{Hello, Request, Value};
+use e2e::program::{Request, Value};
 use e2e::servers::{Kind, reference};
-use e2e::tree;
 use jute::Encode;
 use std::fs;
-use wire::{Acl, Acls, CreateKind, CreateTxn, OpCode, Txn, TxnHeader, TxnRecord};
+use wire::{Acls, CreateKind, CreateTxn, OpCode, Txn, TxnHeader, TxnRecord};
 
 const SEQUENTIAL: i32 = 2;
 const NODE_EXISTS: i32 = -110;
@@ -42,28 +40,13 @@ fn log(number: i32) -> Result<Vec<u8>> {
 
 /// Creates a sequential child of `/q`, and returns the error.
 fn create(client: &mut Client) -> Result<i32> {
-    let mut open = Vec::new();
-    jute::Writer::new(&mut open).vector(&Acl::open());
-    let path = Value::Text("/q/n-".to_owned());
-    let values = vec![path, Value::Bytes(Vec::new()), Value::Raw(open), Value::Int(SEQUENTIAL)];
-    let (header, _) = tree::answers(client, &[Request::new(OpCode::Create, values)])?.remove(0);
-    Ok(header.err)
-}
-
-fn delete(client: &mut Client, path: &str) -> Result<()> {
-    let values = vec![Value::Text(path.to_owned()), Value::Int(-1)];
-    let (header, _) = tree::answers(client, &[Request::new(OpCode::Delete, values)])?.remove(0);
-    ensure!(header.err == 0, "delete {path}: {}", header.err);
-    Ok(())
+    let create = Request::create(OpCode::Create, "/q/n-", Value::Bytes(Vec::new()), SEQUENTIAL);
+    Ok(client.ask(create)?.0.err)
 }
 
 #[test]
 #[ignore = "needs ZooKeeper"]
-fn sequence_numbers_are_not_reused_at_the_limit_in_a_mixed_ensemble() {
-    numbers_end().unwrap();
-}
-
-fn numbers_end() -> Result<()> {
+fn sequence_numbers_are_not_reused_at_the_limit_in_a_mixed_ensemble() -> Result<()> {
     let mut config = faults::config_of(&Kind::QUORATE);
     config.lines.push("snapshot.trust.empty=true".to_owned());
     let kinds = [reference(), Kind::QUORATE, Kind::QUORATE];
@@ -76,25 +59,14 @@ fn numbers_end() -> Result<()> {
     ensemble.start_led_by_last_voter()?;
     ensure!(ensemble.leader() == Some(2), "another member leads");
     for n in 0..ensemble.size() {
-        let mut client = Client::default();
-        client.connect(ensemble.address(n), &Hello::new_session(), &[])?;
+        let mut client = Client::open(ensemble.address(n))?;
         let first = create(&mut client)?;
         ensure!(first == if n == 0 { 0 } else { NODE_EXISTS }, "member {}: {first}", n + 1);
         ensure!(create(&mut client)? == NODE_EXISTS, "a number above the limit was given");
         if n == 0 {
-            delete(&mut client, "/q/n-2147483646")?;
+            client.perform(Request::delete("/q/n-2147483646"))?;
             ensure!(create(&mut client)? == NODE_EXISTS, "a number was given again");
         }
     }
-    let read = |n| -> Result<tree::Tree> {
-        let mut tree = read_synced_tree(ensemble.address(n))?;
-        tree.remove("/zookeeper/config").context("no configuration")?; // differs per member
-        Ok(tree)
-    };
-    let first = read(0)?;
-    for n in 1..ensemble.size() {
-        let difference = tree::difference(&first, &read(n)?);
-        ensure!(difference.is_none(), "member {} differs: {difference:?}", n + 1);
-    }
-    Ok(())
+    ensemble.check_trees(0, 1..ensemble.size())
 }

@@ -5,7 +5,7 @@ use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
 use e2e::faults;
 use e2e::load::create;
-use e2e::play::{Client, Item, Session};
+use e2e::play::{Client, Item};
 use e2e::program::{Hello, Request, Value};
 use e2e::servers::{Kind, reference};
 use e2e::tree;
@@ -38,49 +38,22 @@ fn ensemble(kinds: [Kind; 3]) -> Result<Ensemble> {
     Ok(ensemble)
 }
 
-fn open(address: SocketAddr, timeout_ms: i32) -> Result<Client> {
-    let mut client = Client::default();
-    client.connect(address, &Hello { timeout_ms, ..Hello::new_session() }, &[])?;
-    ensure!(client.is_connected(), "no session");
-    Ok(client)
-}
-
-/// Renews the session at this address.
-fn renew(client: &mut Client, address: SocketAddr) -> Result<()> {
-    let before = client.session.clone();
-    let items = client.connect(address, &Hello { again: true, ..Hello::new_session() }, &[])?;
-    ensure!(client.is_connected(), "{address} refuses the session: {items:?}");
-    ensure!(client.session == before, "another session");
-    Ok(())
-}
-
-fn path_and_flag(op: OpCode, path: &str, watch: bool) -> Request {
-    Request::new(op, vec![Value::Text(path.to_owned()), Value::Bool(watch)])
-}
-
 fn create_ephemeral(client: &mut Client, path: &str) -> Result<()> {
-    let mut acl = Vec::new();
-    jute::Writer::new(&mut acl).vector(&wire::Acl::open());
-    let path = Value::Text(path.to_owned());
-    let values = vec![path, Value::Bytes(Vec::new()), Value::Raw(acl), Value::Int(EPHEMERAL)];
-    let create = Request::new(OpCode::Create, values);
-    let (header, _) = tree::answers(client, &[create])?.remove(0);
-    ensure!(header.err == 0, "no ephemeral node: {}", header.err);
+    client.perform(Request::create(OpCode::Create, path, Value::Bytes(Vec::new()), EPHEMERAL))?;
     Ok(())
 }
 
 /// Whether the node exists on a server, after a sync.
 fn exists(address: SocketAddr, path: &str) -> Result<bool> {
-    let mut client = open(address, 10_000)?;
-    let sync = Request::new(OpCode::Sync, vec![Value::Text(path.to_owned())]);
-    let requests = [sync, path_and_flag(OpCode::Exists, path, false)];
+    let mut client = Client::open_with_timeout(address, 10_000)?;
+    let requests = [Request::sync(path), Request::read(OpCode::Exists, path, false)];
     let (header, _) = tree::answers(&mut client, &requests)?.remove(1);
-    client.exchange_to_end(&[Request::new(OpCode::CloseSession, Vec::new())])?;
+    client.close()?;
     ensure!(header.err == 0 || header.err == NO_NODE, "exists {path}: {}", header.err);
     Ok(header.err == 0)
 }
 
-fn wait_until_gone(ensemble: &Ensemble, path: &str) -> Result<Duration> {
+fn wait_until_gone(ensemble: &Ensemble, path: &str) -> Result<()> {
     let start = Instant::now();
     for address in ensemble.addresses() {
         while exists(address, path)? {
@@ -88,7 +61,7 @@ fn wait_until_gone(ensemble: &Ensemble, path: &str) -> Result<Duration> {
             thread::sleep(POLL_INTERVAL);
         }
     }
-    Ok(start.elapsed())
+    Ok(())
 }
 
 fn events(items: &[Item]) -> Result<Vec<(i32, String)>> {
@@ -108,37 +81,29 @@ fn events(items: &[Item]) -> Result<Vec<(i32, String)>> {
 /// watches.
 fn visit(ensemble: &Ensemble) -> Result<()> {
     let addresses = ensemble.addresses();
-    let mut writer = open(addresses[2], 30_000)?;
+    let mut writer = Client::open_with_timeout(addresses[2], 30_000)?;
     create(&mut writer, "/watched", "")?;
-    let mut client = open(addresses[0], 30_000)?;
+    let mut client = Client::open_with_timeout(addresses[0], 30_000)?;
     create_ephemeral(&mut client, "/mine")?;
     for (version, address) in (0..6).zip(addresses.iter().cycle().skip(1)) {
-        let watch = path_and_flag(OpCode::GetData, "/watched", true);
-        let (header, _) = tree::answers(&mut client, &[watch])?.remove(0);
-        ensure!(header.err == 0, "no watch: {}", header.err);
+        client.perform(Request::read(OpCode::GetData, "/watched", true))?;
         let since = client.last_zxid;
         client.drop_connection()?;
-        let data = Value::Bytes(b"new".to_vec());
-        let values = vec![Value::Text("/watched".to_owned()), data, Value::Int(version)];
-        let set = Request::new(OpCode::SetData, values);
-        let (header, _) = tree::answers(&mut writer, &[set])?.remove(0);
-        ensure!(header.err == 0, "no write: {}", header.err);
-        renew(&mut client, *address)?;
-        let sync = Request::new(OpCode::Sync, vec![Value::Text("/".to_owned())]);
+        writer.perform(Request::set_data("/watched", Value::Bytes(b"new".to_vec()), version))?;
+        client.renew(*address, &Hello::again())?;
         let path = Value::Text("/watched".to_owned());
         let watches = vec![Value::Long(since), Value::Int(1), path, Value::Int(0), Value::Int(0)];
         let watches = Request::new(OpCode::SetWatches, watches).with_xid(wire::xid::SET_WATCHES);
-        let items = client.exchange(&[sync, watches])?;
+        let items = client.exchange(&[Request::sync("/"), watches])?;
         let found = events(&items)?;
         ensure!(found == [(3, "/watched".to_owned())], "events at {address}: {found:?}");
         ensure!(exists(*address, "/mine")?, "the ephemeral node is gone at {address}");
     }
-    client.exchange_to_end(&[Request::new(OpCode::CloseSession, Vec::new())])?;
+    client.close()?;
     wait_until_gone(ensemble, "/mine")?;
     for address in &addresses {
-        let session = client.session.clone().context("no session")?;
-        let mut ended = Client::of(session);
-        ended.connect(*address, &Hello { again: true, ..Hello::new_session() }, &[])?;
+        let mut ended = Client::of(client.session.clone().context("no session")?);
+        ended.connect(*address, &Hello::again(), &[])?;
         ensure!(!ended.is_connected(), "the session is back at {address}");
     }
     Ok(())
@@ -148,10 +113,9 @@ fn visit(ensemble: &Ensemble) -> Result<()> {
 fn write_after_a_move(ensemble: &Ensemble) -> Result<()> {
     let addresses = ensemble.addresses();
     for (from, to) in [(0, 1), (1, 0), (0, 2), (2, 0)] {
-        let mut old = open(addresses[from], 30_000)?;
-        let Session { id, password } = old.session.clone().context("no session")?;
-        let mut new = Client::of(Session { id, password });
-        renew(&mut new, addresses[to])?;
+        let mut old = Client::open_with_timeout(addresses[from], 30_000)?;
+        let mut new = Client::of(old.session.clone().context("no session")?);
+        new.renew(addresses[to], &Hello::again())?;
         let path = format!("/moved-{from}-{to}");
         // The server either returns an error or closes the connection.
         let outcome = create(&mut old, &path, "");
@@ -169,7 +133,7 @@ fn write_after_a_move(ensemble: &Ensemble) -> Result<()> {
 fn expire(ensemble: &Ensemble) -> Result<()> {
     for (n, address) in ensemble.addresses().into_iter().enumerate() {
         let path = format!("/mortal-{n}");
-        let mut client = open(address, SHORT_TIMEOUT_MS)?;
+        let mut client = Client::open_with_timeout(address, SHORT_TIMEOUT_MS)?;
         create_ephemeral(&mut client, &path)?;
         let start = Instant::now();
         while start.elapsed() < PING_TIME {
@@ -179,9 +143,8 @@ fn expire(ensemble: &Ensemble) -> Result<()> {
         }
         ensure!(exists(address, &path)?, "member {}: {path} is gone too early", n + 1);
         wait_until_gone(ensemble, &path).with_context(|| format!("member {}", n + 1))?;
-        let session = client.session.clone().context("no session")?;
-        let mut ended = Client::of(session);
-        ended.connect(address, &Hello { again: true, ..Hello::new_session() }, &[])?;
+        let mut ended = Client::of(client.session.clone().context("no session")?);
+        ended.connect(address, &Hello::again(), &[])?;
         ensure!(!ended.is_connected(), "member {}: the session is back", n + 1);
     }
     Ok(())

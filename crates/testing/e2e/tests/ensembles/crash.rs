@@ -9,12 +9,12 @@
 use anyhow::{Context, Result, bail, ensure};
 use base::Rng;
 use e2e::generate::Dialect;
-use e2e::load::{End, Load, create, read_tree, supervisor};
-use e2e::play::{Client, Item, SUPER_DIGEST};
+use e2e::load::{self, End, Load, create, read_tree, supervisor};
+use e2e::play::{Client, Item};
 use e2e::program::{Hello, Request, Value};
 use e2e::raw;
 use e2e::servers::{Config, Kind, Server, number_from};
-use e2e::tree::{self, Tree};
+use e2e::tree::Tree;
 use jute::Reader;
 use std::collections::BTreeSet;
 use wire::{EventType, OpCode};
@@ -30,20 +30,7 @@ const EXPIRY_EVERY: u64 = 5;
 const SHORT_TIMEOUT_MS: i32 = 300;
 
 fn config() -> Config {
-    let lines = [
-        "tickTime=100",
-        "minSessionTimeout=200",
-        "maxSessionTimeout=120000",
-        "maxClientCnxns=0",
-        "4lw.commands.whitelist=*",
-        "extendedTypesEnabled=true",
-        "preAllocSize=64",
-        "snapCount=150",
-        "maxBatchSize=20",
-        SUPER_DIGEST,
-    ];
-    let properties = vec!["znode.container.checkIntervalMs=86400000".to_owned()];
-    Config { lines: lines.map(str::to_owned).into(), properties }
+    load::config(&["tickTime=100", "minSessionTimeout=200", "snapCount=150", "maxBatchSize=20"])
 }
 
 /// A kind of one-shot watch.
@@ -68,10 +55,7 @@ struct Watcher {
 
 impl Watcher {
     fn connect(server: &Server) -> Result<Watcher> {
-        let mut watcher = Watcher::default();
-        watcher.client.connect(server.address(), &Hello::new_session(), &[])?;
-        ensure!(watcher.client.is_connected(), "no session for the watcher");
-        Ok(watcher)
+        Ok(Watcher { client: Client::open(server.address())?, ..Watcher::default() })
     }
 
     /// Sets watches on random nodes, and on some that do not exist.
@@ -97,9 +81,7 @@ impl Watcher {
                 Watch::Exist => OpCode::Exists,
                 Watch::Child => OpCode::GetChildren,
             };
-            let values = vec![Value::Text(path.clone()), Value::Bool(true)];
-            let (header, _) =
-                tree::answers(&mut self.client, &[Request::new(op, values)])?.remove(0);
+            let (header, _) = self.client.ask(Request::read(op, &path, true))?;
             let expected = if watch == Watch::Exist { -101 } else { 0 };
             ensure!(header.err == expected, "{watch:?} on {path}: {}", header.err);
             self.armed.insert((watch, path));
@@ -146,12 +128,8 @@ impl Watcher {
     /// Resumes the session and restores the watches. Every missed event must arrive exactly once,
     /// and no other event may arrive.
     fn come_back(&mut self, server: &Server, tree: &Tree) -> Result<()> {
-        let session = self.client.session.clone();
         let since = self.client.last_zxid;
-        let again = Hello { again: true, ..Hello::new_session() };
-        self.client.connect(server.address(), &again, &[])?;
-        ensure!(self.client.is_connected(), "the watcher's session is lost");
-        ensure!(self.client.session == session, "the watcher has another session");
+        self.client.renew(server.address(), &Hello::again()).context("the watcher")?;
         let mut values = vec![Value::Long(since)];
         for kind in [Watch::Data, Watch::Exist, Watch::Child] {
             let paths = self.armed.iter().filter(|(watch, _)| *watch == kind);
@@ -191,16 +169,8 @@ fn events(items: Vec<Item>) -> Result<Vec<Event>> {
 
 /// Opens a session with a short timeout, and creates an ephemeral node.
 fn mortal(server: &Server, path: &str) -> Result<Client> {
-    let mut client = Client::default();
-    let hello = Hello { timeout_ms: SHORT_TIMEOUT_MS, ..Hello::new_session() };
-    client.connect(server.address(), &hello, &[])?;
-    let mut acl = Vec::new();
-    jute::Writer::new(&mut acl).vector(&wire::Acl::open());
-    let path = Value::Text(path.to_owned());
-    let values = vec![path, Value::Bytes(Vec::new()), Value::Raw(acl), Value::Int(1)];
-    let (header, _) =
-        tree::answers(&mut client, &[Request::new(OpCode::Create, values)])?.remove(0);
-    ensure!(header.err == 0, "no ephemeral node: {}", header.err);
+    let mut client = Client::open_with_timeout(server.address(), SHORT_TIMEOUT_MS)?;
+    client.perform(Request::create(OpCode::Create, path, Value::Bytes(Vec::new()), 1))?;
     Ok(client)
 }
 
@@ -208,14 +178,12 @@ fn mortal(server: &Server, path: &str) -> Result<Client> {
 /// its ephemeral znode.
 fn wait_for_end(server: &Server, path: &str) -> Result<()> {
     let mut client = supervisor(server.address())?;
-    let values = vec![Value::Text(path.to_owned()), Value::Bool(true)];
-    let exists = Request::new(OpCode::Exists, values);
-    let (header, _) = tree::answers(&mut client, &[exists])?.remove(0);
+    let (header, _) = client.ask(Request::read(OpCode::Exists, path, true))?;
     if header.err == 0 {
         let found = events(client.receive_next()?)?;
         ensure!(found == [(2, path.to_owned())], "{path} outlives its session: {found:?}");
     }
-    client.exchange_to_end(&[Request::new(OpCode::CloseSession, Vec::new())])?;
+    client.close()?;
     Ok(())
 }
 
@@ -246,8 +214,7 @@ fn round(
     if expires {
         wait_for_end(server, &path)?;
     }
-    let mntr = raw::word(server.address(), "mntr")?;
-    ensure!(mntr.contains("zk_digest_mismatches_count\t0\n"), "digests do not match");
+    ensure!(raw::digest_mismatches(server.address())? == 0, "digests do not match");
     Ok(())
 }
 

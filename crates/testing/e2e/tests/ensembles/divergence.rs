@@ -1,5 +1,6 @@
 //! A member whose tree differs from the others' stops serving, and recovers at its next start.
 
+use crate::on_each_engine;
 use crate::operating::admin::ask;
 use anyhow::{Context, Result, ensure};
 use base::Zxid;
@@ -100,22 +101,9 @@ fn the_member_that_differs_stops_and_recovers(kind: &Kind) -> Result<()> {
     })
 }
 
+on_each_engine!(the_member_that_differs_stops_and_recovers);
+
 #[test]
 fn over_zab() -> Result<()> {
     the_member_that_differs_stops_and_recovers(&Kind::QUORATE)
-}
-
-#[test]
-fn over_raft() -> Result<()> {
-    the_member_that_differs_stops_and_recovers(&Kind::RAFT)
-}
-
-#[test]
-fn over_paxos() -> Result<()> {
-    the_member_that_differs_stops_and_recovers(&Kind::PAXOS)
-}
-
-#[test]
-fn over_totem() -> Result<()> {
-    the_member_that_differs_stops_and_recovers(&Kind::TOTEM)
 }

@@ -5,14 +5,14 @@
 //! lost, and every ephemeral node must belong to a live session. `E2E_ENSEMBLE_ROUNDS` sets the
 //! number of rounds, and `E2E_SEED` changes the seed.
 
+use crate::on_each_engine;
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
 use e2e::faults::{self, Campaign, Fault};
 use e2e::load::create;
 use e2e::play::Client;
-use e2e::program::{Hello, Request, Value};
+use e2e::program::{Request, Value};
 use e2e::servers::{Kind, number_from, reference};
-use wire::OpCode;
 use wire::quorum::PeerType;
 use wire::quorum::PeerType::{Observer, Participant};
 
@@ -60,25 +60,12 @@ fn members_over_zab_lose_nothing_when_killed_or_paused() {
     lose_nothing(&[OURS, OURS, OURS].map(|kind| (kind, Participant)), rounds()).unwrap();
 }
 
+on_each_engine!(members_lose_nothing_when_killed_or_paused);
+
 /// One of the members that are killed and paused is an observer.
-#[test]
-fn members_over_raft_lose_nothing_when_killed_or_paused() {
-    one_engine_loses_nothing(Kind::RAFT).unwrap();
-}
-
-#[test]
-fn members_over_paxos_lose_nothing_when_killed_or_paused() {
-    one_engine_loses_nothing(Kind::PAXOS).unwrap();
-}
-
-#[test]
-fn members_over_totem_lose_nothing_when_killed_or_paused() {
-    one_engine_loses_nothing(Kind::TOTEM).unwrap();
-}
-
-fn one_engine_loses_nothing(kind: Kind) -> Result<()> {
+fn members_lose_nothing_when_killed_or_paused(kind: &Kind) -> Result<()> {
     let mut members = vec![(kind.clone(), Participant); 3];
-    members.push((kind, Observer));
+    members.push((kind.clone(), Observer));
     lose_nothing(&members, number_from("E2E_ENSEMBLE_ROUNDS", 4))
 }
 
@@ -164,17 +151,15 @@ fn syncs_between_writes_do_not_stall_a_zookeeper_follower() {
     ensemble.start_led_by_last_voter().unwrap();
     let mut clients: Vec<Client> = (0..4)
         .map(|n| {
-            let mut client = Client::default();
-            client.connect(ensemble.address(0), &Hello::new_session(), &[]).unwrap();
+            let mut client = Client::open(ensemble.address(0)).unwrap();
             create(&mut client, &format!("/synced-{n}"), "").unwrap();
             client
         })
         .collect();
     let burst = |n: usize| -> Vec<Request> {
-        let path = || Value::Text(format!("/synced-{n}"));
-        let set = Request::new(OpCode::SetData, vec![path(), Value::Null, Value::Int(-1)]);
-        let sync = Request::new(OpCode::Sync, vec![path()]);
-        [sync, set].into_iter().cycle().take(100).collect()
+        let path = format!("/synced-{n}");
+        let pair = [Request::sync(&path), Request::set_data(&path, Value::Null, -1)];
+        pair.into_iter().cycle().take(100).collect()
     };
     for _ in 0..10 {
         clients.iter_mut().enumerate().for_each(|(n, c)| c.send_with_barrier(&burst(n)));

@@ -5,16 +5,12 @@
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
 use e2e::faults;
-use e2e::load::{create, read_synced_tree, supervisor};
+use e2e::load::{create, supervisor};
 use e2e::play::{Client, Item};
-use e2e::program::{Hello, Request, Value};
-use e2e::raw;
+use e2e::program::{Hello, Request};
 use e2e::servers::{Kind, reference};
-use e2e::tree;
-use std::net::SocketAddr;
 use std::thread;
 use std::time::{Duration, Instant};
-use wire::OpCode;
 use wire::quorum::PeerType::{Observer, Participant};
 
 const OURS: Kind = Kind::QUORATE;
@@ -32,23 +28,17 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The maximum time for an observer to reconnect to the follower.
 const RETURN_TIME_MAX: Duration = Duration::from_secs(30);
 
-fn metric(address: SocketAddr, name: &str) -> Result<i64> {
-    let reply = raw::word(address, "mntr")?;
-    let line = reply.lines().find_map(|line| line.strip_prefix(&format!("zk_{name}\t")));
-    Ok(line.with_context(|| format!("no {name} at {address}"))?.parse::<f64>()? as i64)
-}
-
 /// Waits until both observers are served by the master, and not by the leader.
 fn wait_until_served(ensemble: &Ensemble) -> Result<()> {
     let start = Instant::now();
+    let metric = |n, name| anyhow::Ok(ensemble.metric(n, name)?.parse::<f64>()? as i64);
     let served = || -> Result<bool> {
         // All voters share one address and one observer port here, so an observer may report any of
         // them as its master.
         for n in OBSERVERS {
-            ensure!(metric(ensemble.address(n), "observer_master_id")? > 0, "no master");
+            ensure!(metric(n, "observer_master_id")? > 0, "no master");
         }
-        Ok(metric(ensemble.address(MASTER), "synced_observers")? == 2
-            && metric(ensemble.address(LEADER), "synced_observers")? == 0)
+        Ok(metric(MASTER, "synced_observers")? == 2 && metric(LEADER, "synced_observers")? == 0)
     };
     while !served().unwrap_or(false) {
         let state = served();
@@ -67,25 +57,7 @@ fn write_everywhere(ensemble: &Ensemble, name: &str) -> Result<()> {
         }
         client.drop_connection()?;
     }
-    let read = |n: usize| -> Result<tree::Tree> {
-        let mut tree = read_synced_tree(ensemble.address(n))?;
-        tree.remove("/zookeeper/config"); // differs per member
-        Ok(tree)
-    };
-    let leader = read(LEADER)?;
-    for n in ensemble.running() {
-        if let Some(difference) = tree::difference(&leader, &read(n)?) {
-            anyhow::bail!("member {} differs: {difference}", n + 1);
-        }
-    }
-    Ok(())
-}
-
-fn open(address: SocketAddr, timeout_ms: i32) -> Result<Client> {
-    let mut client = Client::default();
-    client.connect(address, &Hello { timeout_ms, ..Hello::new_session() }, &[])?;
-    ensure!(client.is_connected(), "no session");
-    Ok(client)
+    ensemble.check_trees(LEADER, ensemble.running())
 }
 
 /// Checks that sessions at observers live as long as their clients send pings, and can move to
@@ -93,7 +65,7 @@ fn open(address: SocketAddr, timeout_ms: i32) -> Result<Client> {
 fn keep_sessions(ensemble: &Ensemble) -> Result<()> {
     for n in OBSERVERS {
         let address = ensemble.address(n);
-        let mut client = open(address, SHORT_TIMEOUT_MS)?;
+        let mut client = Client::open_with_timeout(address, SHORT_TIMEOUT_MS)?;
         let start = Instant::now();
         while start.elapsed() < PING_TIME {
             client.exchange(&[])?;
@@ -103,19 +75,13 @@ fn keep_sessions(ensemble: &Ensemble) -> Result<()> {
         let session = client.session.clone();
         for to in [LEADER, n, MASTER, n, OBSERVERS[0], OBSERVERS[1], n] {
             client.drop_connection()?;
-            let hello = Hello { again: true, ..Hello::new_session() };
-            let items = client.connect(ensemble.address(to), &hello, &[])?;
-            ensure!(client.is_connected(), "{} to {}: {items:?}", n + 1, to + 1);
-            ensure!(client.session == session, "another session");
-            let sync = Request::new(OpCode::Sync, vec![Value::Text("/".to_owned())]);
-            let replies = tree::answers(&mut client, &[sync])?;
-            ensure!(replies[0].0.err == 0, "sync: {}", replies[0].0.err);
+            client.renew(ensemble.address(to), &Hello::again())?;
+            client.perform(Request::sync("/"))?;
         }
-        let close = Request::new(OpCode::CloseSession, Vec::new());
-        let items = client.exchange_to_end(&[close])?;
+        let items = client.close()?;
         ensure!(items.iter().any(|item| matches!(item, Item::Reply { .. })), "{items:?}");
         let mut ended = Client::of(session.context("no session")?);
-        ended.connect(address, &Hello { again: true, ..Hello::new_session() }, &[])?;
+        ended.connect(address, &Hello::again(), &[])?;
         ensure!(!ended.is_connected(), "the session is back");
     }
     Ok(())
@@ -146,7 +112,7 @@ fn behind(master: Kind, leader: Kind) -> Result<()> {
     ];
     let config = faults::patient_config_of(&OURS);
     let ensemble = Ensemble::with_roles(&members, config)?;
-    let mut ensemble = ensemble.with_observer_master_port(&[MASTER, OBSERVERS[0], OBSERVERS[1]])?;
+    let mut ensemble = ensemble.with_observer_master_port(&[MASTER, OBSERVERS[0], OBSERVERS[1]]);
     ensemble.start_led_by_last_voter()?;
     ensure!(ensemble.leader() == Some(LEADER), "another member leads");
     wait_until_served(&ensemble)?;

@@ -5,7 +5,6 @@ use e2e::ensemble::Ensemble;
 use e2e::faults;
 use e2e::load::create;
 use e2e::play::Client;
-use e2e::program::Hello;
 use e2e::servers::Kind;
 use e2e::tree;
 use std::fs;
@@ -19,14 +18,8 @@ fn move_to(ensemble: &Ensemble, n: usize) -> Result<()> {
     Ok(fs::write(ensemble.oracle(n), "1")?)
 }
 
-fn client(ensemble: &Ensemble, n: usize) -> Result<Client> {
-    let mut client = Client::default();
-    client.connect(ensemble.address(n), &Hello::new_session(), &[])?;
-    Ok(client)
-}
-
 fn write(ensemble: &Ensemble, n: usize, path: &str) -> Result<()> {
-    create(&mut client(ensemble, n)?, path, "")?;
+    create(&mut Client::open(ensemble.address(n))?, path, "")?;
     Ok(())
 }
 
@@ -48,7 +41,7 @@ fn check(kinds: &[Kind; 2]) -> Result<()> {
     ensemble.start(1)?;
     ensemble.wait_for_all()?;
     for n in [0, 1] {
-        let tree = tree::read(&mut client(&ensemble, n)?)?;
+        let tree = tree::read(&mut Client::open(ensemble.address(n))?)?;
         let missing: Vec<_> = written.iter().filter(|path| !tree.contains_key(**path)).collect();
         ensure!(missing.is_empty(), "member {} lacks {missing:?}", n + 1);
     }

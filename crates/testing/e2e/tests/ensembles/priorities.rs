@@ -1,12 +1,13 @@
 //! Tests the setting `quorate.paxos.priority` when some members cannot dial each other.
 
 use anyhow::{Result, ensure};
-use e2e::ensemble::Ensemble;
+use e2e::ensemble::{Ensemble, SERVE_TIME_MAX};
 use e2e::faults;
+use e2e::operator::wait_within;
 use e2e::servers::Kind;
 use std::net::TcpListener;
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Several election timeouts, in each of which the leader could transfer leadership.
 const OBSERVATION_TIME: Duration = Duration::from_secs(4);
@@ -18,7 +19,7 @@ fn a_preferred_member_that_cannot_dial_a_quorum_does_not_disturb_the_leader() ->
     ensemble.configure(0, "quorate.paxos.priority=5");
     ensemble.start_all()?;
     ensemble.stop(3)?;
-    wait_until_it_leads(&ensemble, 0)?;
+    wait_within(SERVE_TIME_MAX, "member 1 leads", || Ok(ensemble.wait_for_leader()? == 0))?;
 
     // Member 4 dials members 2 and 3 at ports that never respond.
     let mut silent = Vec::new();
@@ -35,14 +36,5 @@ fn a_preferred_member_that_cannot_dial_a_quorum_does_not_disturb_the_leader() ->
     let log = ensemble.log_text(3)?;
     ensure!(!log[logged..].contains("LOOKING"), "member 4 has tried to lead");
     ensure!(ensemble.leader() == Some(0), "member 1 no longer leads");
-    Ok(())
-}
-
-fn wait_until_it_leads(ensemble: &Ensemble, n: usize) -> Result<()> {
-    let deadline = Instant::now() + e2e::ensemble::SERVE_TIME_MAX;
-    while ensemble.wait_for_leader()? != n {
-        ensure!(Instant::now() < deadline, "member {} does not take over", n + 1);
-        thread::sleep(Duration::from_millis(20));
-    }
     Ok(())
 }

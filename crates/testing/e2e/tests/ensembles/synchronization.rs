@@ -5,22 +5,18 @@ use anyhow::{Context, Result, ensure};
 use e2e::ensemble::{Ensemble, SERVE_TIME_MAX};
 use e2e::faults;
 use e2e::load::{create, read_synced_tree, supervisor};
-use e2e::program::Request;
+use e2e::operator::wait_within;
+use e2e::raw;
 use e2e::servers::{Config, Kind, reference};
-use e2e::{raw, tree};
 use jute::Encode;
 use std::fs::{self, File};
 use std::io::{Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
-use std::thread;
-use std::time::{Duration, Instant};
-use wire::{Acls, CreateKind, CreateTxn, OpCode, Txn, TxnHeader, TxnRecord};
+use wire::{Acls, CreateKind, CreateTxn, Txn, TxnHeader, TxnRecord};
 
 const OURS: Kind = Kind::QUORATE;
 /// More writes than a leader keeps in memory with the smallest `commitLogCount`.
 const MANY: usize = 600;
-/// The time between two checks of a condition.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The usual test configuration, without two of its settings. As a result the leader keeps only the
 /// minimum number of entries in memory, and applies the default limit to the amount of log that it
@@ -69,22 +65,14 @@ fn write(ensemble: &Ensemble, n: usize, names: &str, count: usize) -> Result<()>
     for i in 0..count {
         create(&mut client, &format!("/{names}{i}"), "some data of a node")?;
     }
-    client.exchange_to_end(&[Request::new(OpCode::CloseSession, Vec::new())])?;
+    client.close()?;
     Ok(())
 }
 
 /// Kills a member once it has caught up with the leader.
 fn kill_when_equal(ensemble: &mut Ensemble, n: usize, leader: usize) -> Result<()> {
-    let zxid = |n: usize| -> Result<String> {
-        let reply = raw::word(ensemble.address(n), "srvr")?;
-        let line = reply.lines().find(|line| line.starts_with("Zxid: "));
-        Ok(line.context("no zxid")?.to_owned())
-    };
-    let start = Instant::now();
-    while zxid(n)? != zxid(leader)? {
-        ensure!(start.elapsed() < SERVE_TIME_MAX, "{} and {}", zxid(n)?, zxid(leader)?);
-        thread::sleep(POLL_INTERVAL);
-    }
+    let zxid = |n| raw::field(ensemble.address(n), "srvr", "Zxid: ");
+    wait_within(SERVE_TIME_MAX, "the zxids are equal", || Ok(zxid(n)? == zxid(leader)?))?;
     ensemble.kill(n)
 }
 
@@ -140,20 +128,6 @@ fn log_one_more(ensemble: &Ensemble, n: usize, path: &str) -> Result<()> {
     Ok(())
 }
 
-fn compare(ensemble: &Ensemble, n: usize, with: usize) -> Result<()> {
-    let read = |n| -> Result<tree::Tree> {
-        let tree = read_synced_tree(ensemble.address(n));
-        let mut tree = tree.with_context(|| format!("member {}", n + 1))?;
-        tree.remove("/zookeeper/config"); // differs per member
-        Ok(tree)
-    };
-    let (one, other) = (read(n)?, read(with)?);
-    match tree::difference(&one, &other) {
-        Some(difference) => anyhow::bail!("member {} differs: {difference}", n + 1),
-        None => Ok(()),
-    }
-}
-
 /// Restarts the first of three members three times. At the first restart its history is slightly
 /// behind the leader's, at the second ahead, and at the third far behind. Either this member or the
 /// leader runs ZooKeeper, and the other runs Quorate.
@@ -162,29 +136,29 @@ fn all_ways(learner: Kind, leader: Kind) -> Result<()> {
     ensemble.start_led_by_last_voter()?;
     ensure!(ensemble.leader() == Some(2), "another member leads");
     write(&ensemble, 2, "first", 3)?;
-    compare(&ensemble, 0, 2)?;
+    ensemble.check_trees(0, [2])?;
     ensemble.kill(0)?;
     write(&ensemble, 2, "missed", 3)?;
     come_back(&mut ensemble, 0, "DIFF").context("three writes behind")?;
-    compare(&ensemble, 0, 2)?;
+    ensemble.check_trees(0, [2])?;
     kill_when_equal(&mut ensemble, 0, 2)?;
     log_one_more(&ensemble, 0, "/void")?;
     come_back(&mut ensemble, 0, "TRUNC").context("one write ahead")?;
     let tree = read_synced_tree(ensemble.address(0))?;
     ensure!(!tree.contains_key("/void"), "the write that no other member has was kept");
-    compare(&ensemble, 0, 2)?;
+    ensemble.check_trees(0, [2])?;
     write(&ensemble, 0, "behind-the-cut", 2)?;
     ensemble.kill(0)?;
     write(&ensemble, 2, "many", MANY)?;
     let data = ensemble.data_directory(0).join("version-2");
     fs::remove_dir_all(data)?;
     come_back(&mut ensemble, 0, "SNAP").context("all is lost")?;
-    compare(&ensemble, 0, 2)?;
+    ensemble.check_trees(0, [2])?;
     // The snapshot that the member received must be on its disk.
     ensemble.kill(0)?;
     write(&ensemble, 2, "last", 1)?;
     come_back(&mut ensemble, 0, "DIFF").context("one write behind its state")?;
-    compare(&ensemble, 0, 2)
+    ensemble.check_trees(0, [2])
 }
 
 #[test]

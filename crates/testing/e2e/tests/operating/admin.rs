@@ -3,16 +3,15 @@
 
 use anyhow::{Context, Result, bail, ensure};
 use e2e::ensemble::Ensemble;
+use e2e::operator::wait_within;
 use e2e::play::Client;
-use e2e::program::{Hello, Request, Value};
+use e2e::program::{Request, Value};
 use e2e::servers::{Config, Kind, Server, reference};
-use e2e::tree;
 use serde_json::Value as Json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use test_env::free_port;
 use wire::OpCode;
 use wire::quorum::PeerType;
@@ -64,38 +63,34 @@ fn get(address: SocketAddr, command: &str) -> Result<Answer> {
     ask(address, "GET", &format!("/commands/{command}"), "", &[])
 }
 
-/// Starts a server with an admin server. Also returns the admin address.
-fn start(kind: Kind) -> Result<(Server, SocketAddr)> {
+/// Starts a server with an admin server that has no rate limit. Also returns the admin address.
+pub(crate) fn with_admin_server(kind: Kind, mut config: Config) -> Result<(Server, SocketAddr)> {
     let port = free_port();
     let lines = [
-        "admin.enableServer=true".to_owned(),
-        "admin.serverAddress=127.0.0.1".to_owned(),
-        format!("admin.serverPort={port}"),
-        "admin.rateLimiterIntervalInMS=0".to_owned(),
-        "4lw.commands.whitelist=*".to_owned(),
-        SUPER.to_owned(),
+        "enableServer=true",
+        "serverAddress=127.0.0.1",
+        &format!("serverPort={port}"),
+        "rateLimiterIntervalInMS=0",
     ];
-    let server = Server::start(kind, Config { lines: lines.into(), properties: Vec::new() })?;
-    Ok((server, SocketAddr::from((Ipv4Addr::LOCALHOST, port))))
+    config.lines.extend(lines.map(|line| format!("admin.{line}")));
+    Ok((Server::start(kind, config)?, SocketAddr::from((Ipv4Addr::LOCALHOST, port))))
+}
+
+fn start(kind: Kind) -> Result<(Server, SocketAddr)> {
+    with_admin_server(kind, Config::of(&["4lw.commands.whitelist=*", SUPER]))
 }
 
 pub(crate) fn create(path: &str, flags: i32) -> Request {
-    let mut acl = Vec::new();
-    jute::Writer::new(&mut acl).vector(&wire::Acl::open());
-    let (path, acl) = (Value::Text(path.to_owned()), Value::Raw(acl));
-    Request::new(OpCode::Create, vec![path, Value::Bytes(b"x".to_vec()), acl, Value::Int(flags)])
+    Request::create(OpCode::Create, path, Value::Bytes(b"x".to_vec()), flags)
 }
 
 /// A client that has created some nodes and watches one.
 fn client(address: SocketAddr) -> Result<Client> {
-    let mut client = Client::default();
-    client.connect(address, &Hello::new_session(), &[])?;
+    let mut client = Client::open(address)?;
     for (path, flags) in [("/a", 0), ("/a/\"<b>\u{20ac}", 0), ("/e", 1)] {
-        let (header, _) = tree::answers(&mut client, &[create(path, flags)])?.remove(0);
-        ensure!(header.err == 0, "{path}: {}", header.err);
+        client.perform(create(path, flags))?;
     }
-    let watch = vec![Value::Text("/a".to_owned()), Value::Bool(true)];
-    tree::answers(&mut client, &[Request::new(OpCode::GetData, watch)])?;
+    client.ask(Request::read(OpCode::GetData, "/a", true))?;
     Ok(client)
 }
 
@@ -206,15 +201,14 @@ fn admin_commands_match_zookeeper() -> Result<()> {
 #[ignore = "needs ZooKeeper"]
 fn admin_commands_of_members_match_zookeeper() -> Result<()> {
     let reference = reference();
-    let lines = ["tickTime=500", "initLimit=20", "syncLimit=10"].map(str::to_owned);
-    let config = Config { lines: lines.into(), properties: Vec::new() };
+    let config = Config::of(&["tickTime=500", "initLimit=20", "syncLimit=10"]);
     let members = [
         (OURS, PeerType::Participant),
         (reference.clone(), PeerType::Participant),
         (OURS, PeerType::Observer),
         (reference.clone(), PeerType::Observer),
     ];
-    let (mut ensemble, admin) = Ensemble::with_roles(&members, config)?.with_admin_servers()?;
+    let (mut ensemble, admin) = Ensemble::with_roles(&members, config)?.with_admin_servers();
     ensemble.start_all()?;
     ensemble.wait_for_all()?;
     for command in ["leader", "voting_view", "zabstate", "configuration", "observers", "monitor"] {
@@ -239,11 +233,8 @@ fn admin_commands_of_members_match_zookeeper() -> Result<()> {
     );
     // Without a quorum the process stays live, but reports that it is not ready.
     ensemble.stop(1)?;
-    let until = Instant::now() + Duration::from_secs(30);
-    while ask(admin[0], "GET", "/readyz", "", &[])?.status != 503 {
-        ensure!(Instant::now() < until, "ready without a quorum");
-        thread::sleep(Duration::from_millis(50));
-    }
+    let is_unready = || Ok(ask(admin[0], "GET", "/readyz", "", &[])?.status == 503);
+    wait_within(Duration::from_secs(30), "it is not ready", is_unready)?;
     assert_eq!(ask(admin[0], "GET", "/livez", "", &[])?.status, 200);
     Ok(())
 }
@@ -265,13 +256,10 @@ fn restore(admin: SocketAddr, snapshot: &[u8]) -> Result<Answer> {
 }
 
 fn nodes(address: SocketAddr) -> Result<BTreeMap<String, String>> {
-    let mut client = Client::default();
-    client.connect(address, &Hello::new_session(), &[])?;
+    let mut client = Client::open(address)?;
     let mut found = BTreeMap::new();
     for path in ["/a", "/a/\"<b>\u{20ac}", "/late"] {
-        let get = vec![Value::Text(path.to_owned()), Value::Bool(false)];
-        let (header, body) =
-            tree::answers(&mut client, &[Request::new(OpCode::GetData, get)])?.remove(0);
+        let (header, body) = client.ask(Request::read(OpCode::GetData, path, false))?;
         found.insert(path.to_owned(), format!("{} {body:?}", header.err));
     }
     Ok(found)
@@ -283,10 +271,9 @@ fn a_restore_is_durable_and_a_bad_snapshot_changes_nothing() -> Result<()> {
     drop(client(server.address())?);
     let before = nodes(server.address())?;
     let taken = snapshot(admin)?;
-    let mut later = Client::default();
-    later.connect(server.address(), &Hello::new_session(), &[])?;
-    let (header, _) = tree::answers(&mut later, &[create("/late", 0)])?.remove(0);
-    ensure!(header.err == 0 && nodes(server.address())? != before);
+    let mut later = Client::open(server.address())?;
+    later.perform(create("/late", 0))?;
+    ensure!(nodes(server.address())? != before);
     for bad in [&[][..], b"x", &taken[..taken.len() - 1], &taken[..taken.len() / 2]] {
         let changed = nodes(server.address())?;
         let answer = restore(admin, bad)?;
@@ -300,10 +287,7 @@ fn a_restore_is_durable_and_a_bad_snapshot_changes_nothing() -> Result<()> {
     server.kill()?;
     server.start_again()?;
     assert_eq!(nodes(server.address())?, before);
-    let mut later = Client::default();
-    later.connect(server.address(), &Hello::new_session(), &[])?;
-    let (header, _) = tree::answers(&mut later, &[create("/late", 0)])?.remove(0);
-    ensure!(header.err == 0, "no write after a restore");
+    Client::open(server.address())?.perform(create("/late", 0)).context("after a restore")?;
     Ok(())
 }
 

@@ -4,58 +4,29 @@
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
 use e2e::load::supervisor;
+use e2e::operator::wait_within;
 use e2e::play::{Client, SUPER_DIGEST};
-use e2e::program::{Hello, Request, Value};
+use e2e::program::{Request, Value};
 use e2e::servers::{Config, Kind, reference};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use wire::{Acl, Id, OpCode};
 
 const REFERENCE: usize = 0;
 const OURS: usize = 1;
 
-fn text(text: &str) -> Value {
-    Value::Text(text.to_owned())
-}
-
-fn access(acls: &[Acl]) -> Value {
-    let mut bytes = Vec::new();
-    jute::Writer::new(&mut bytes).vector(acls);
-    Value::Raw(bytes)
-}
-
-fn create(op: OpCode, path: &str, flags: i32) -> Request {
-    let mut values = vec![text(path), Value::Null, access(&Acl::open()), Value::Int(flags)];
-    values.extend((op == OpCode::CreateTtl).then_some(Value::Long(3_600_000)));
-    Request::new(op, values)
-}
-
-fn delete(path: &str) -> Request {
-    Request::new(OpCode::Delete, vec![text(path), Value::Int(-1)])
-}
-
-fn set_data(path: &str, version: i32) -> Request {
-    Request::new(
-        OpCode::SetData,
-        vec![text(path), Value::Bytes(b"x".to_vec()), Value::Int(version)],
-    )
-}
-
-fn multi(parts: Vec<Request>) -> Request {
-    Request::new(OpCode::Multi, vec![Value::Operations(parts)])
-}
-
 /// Requests for every audited operation, and for some that are not audited. All use paths below
 /// `root`.
 fn requests(root: &str) -> Vec<Request> {
     let at = |name: &str| format!("{root}/{name}");
-    let credentials = Value::Bytes(b"alice:secret".to_vec());
-    let auth = vec![Value::Int(0), text("digest"), credentials];
+    let create = |op, path: &str, flags| Request::create(op, path, Value::Null, flags);
+    let set_data =
+        |path: &str, version| Request::set_data(path, Value::Bytes(b"x".to_vec()), version);
     let all = |scheme: &str, id: &str, perms| Acl { perms, id: Id::new(scheme, id) };
     let acls = [all("world", "anyone", 31), all("ip", "127.0.0.1", 5)];
-    let reconfig = vec![text("server.9=nonsense"), Value::Null, Value::Null, Value::Long(-1)];
+    let reconfig = vec!["server.9=nonsense".into(), Value::Null, Value::Null, Value::Long(-1)];
     vec![
         create(OpCode::Create, root, 0),
-        Request::new(OpCode::Auth, auth).with_xid(wire::xid::AUTH),
+        Request::auth("digest", "alice:secret"),
         create(OpCode::Create, root, 0),
         create(OpCode::Create2, &at("s-"), 2),
         create(OpCode::Create, &at("e"), 1),
@@ -69,21 +40,21 @@ fn requests(root: &str) -> Vec<Request> {
         set_data(root, -1),
         set_data(root, 77),
         set_data(&at("nothing"), -1),
-        Request::new(OpCode::SetAcl, vec![text(&at("t")), access(&acls), Value::Int(-1)]),
-        Request::new(OpCode::SetAcl, vec![text(&at("t")), access(&acls), Value::Int(9)]),
-        Request::new(OpCode::GetData, vec![text(root), Value::Bool(false)]),
-        delete(&at("c")),
-        delete(&at("c")),
-        delete(root),
-        multi(vec![
+        Request::new(OpCode::SetAcl, vec![Value::Text(at("t")), Value::acl(&acls), Value::Int(-1)]),
+        Request::new(OpCode::SetAcl, vec![Value::Text(at("t")), Value::acl(&acls), Value::Int(9)]),
+        Request::read(OpCode::GetData, root, false),
+        Request::delete(&at("c")),
+        Request::delete(&at("c")),
+        Request::delete(root),
+        Request::multi(vec![
             create(OpCode::Create, &at("m"), 0),
             create(OpCode::Create, &at("ms-"), 2),
-            Request::new(OpCode::Check, vec![text(&at("m")), Value::Int(0)]),
+            Request::new(OpCode::Check, vec![Value::Text(at("m")), Value::Int(0)]),
             set_data(&at("m"), -1),
-            delete(&at("m")),
+            Request::delete(&at("m")),
         ]),
-        multi(vec![create(OpCode::Create, &at("f"), 0), delete(&at("nothing"))]),
-        multi(vec![]),
+        Request::multi(vec![create(OpCode::Create, &at("f"), 0), Request::delete(&at("nothing"))]),
+        Request::multi(vec![]),
         Request::new(OpCode::Reconfig, reconfig),
     ]
 }
@@ -113,15 +84,11 @@ fn wait_for(
     server: usize,
     root: &str,
 ) -> Result<Vec<String>> {
-    let until = Instant::now() + Duration::from_mins(1);
-    loop {
-        let lines = audit(ensemble, server, part, root)?;
-        if lines.len() >= count {
-            return Ok(lines);
-        }
-        ensure!(Instant::now() < until, "server {server} writes no {part}: {lines:?}");
-        std::thread::sleep(Duration::from_millis(20)); // another process writes
-    }
+    let read = || audit(ensemble, server, part, root);
+    wait_within(Duration::from_mins(1), &format!("server {server} writes {part}"), || {
+        Ok(read()?.len() >= count)
+    })?;
+    read()
 }
 
 #[test]
@@ -139,20 +106,16 @@ fn the_audit_log_has_the_lines_of_the_reference_on_the_same_servers() -> Result<
     // ZooKeeper logs successful operations at a log level that the tests normally suppress.
     let levels =
         ["reference.log=info", "org.slf4j.simpleLogger.log.org.apache.zookeeper.audit=info"];
-    let config = Config {
-        lines: lines.map(str::to_owned).into(),
-        properties: levels.map(str::to_owned).into(),
-    };
+    let config = Config { properties: levels.map(str::to_owned).into(), ..Config::of(&lines) };
     let mut ensemble = Ensemble::new(&[reference(), Kind::QUORATE, Kind::QUORATE], config)?;
     ensemble.start_all()?;
     let mut found = Vec::new();
     for (server, root) in [(REFERENCE, "/theirs"), (OURS, "/ours")] {
-        let mut client = Client::default();
-        client.connect(ensemble.address(server), &Hello::new_session(), &[])?;
+        let mut client = Client::open(ensemble.address(server))?;
         client.exchange(&requests(root)).context(root)?;
-        client.exchange_to_end(&[Request::new(OpCode::CloseSession, vec![])])?;
+        client.close()?;
         // This removes a server that does not exist, so the membership is unchanged.
-        let reconfig = vec![Value::Null, text("9"), Value::Null, Value::Long(-1)];
+        let reconfig = vec![Value::Null, "9".into(), Value::Null, Value::Long(-1)];
         let reconfig = Request::new(OpCode::Reconfig, reconfig);
         supervisor(ensemble.address(server))?.exchange(&[reconfig])?;
         let end = format!("OnSessionCloseOrExpire\tznode={root}");

@@ -1,13 +1,13 @@
 //! Tests every backup method by backing up one server and restoring the backup to another. Backups
 //! move between Quorate and ZooKeeper.
 
-use crate::operating::admin::ask;
+use crate::on_each_engine;
+use crate::operating::admin::{ask, with_admin_server};
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
 use e2e::faults;
 use e2e::operator::wait_until;
 use e2e::play::Client;
-use e2e::program::Hello;
 use e2e::servers::{Config, Kind, Server, ours, reference};
 use e2e::tree::{self, Tree};
 use std::ffi::OsStr;
@@ -39,10 +39,8 @@ create /app/new/below later
 setAcl /app/closed world:anyone:cdrwa
 ";
 
-fn config(lines: &[String]) -> Config {
-    let mut config = Config { lines: lines.to_vec(), ..Config::default() };
-    config.properties.push("zookeeper.extendedTypesEnabled=true".to_owned());
-    config
+fn config() -> Config {
+    Config { lines: Vec::new(), properties: vec!["zookeeper.extendedTypesEnabled=true".to_owned()] }
 }
 
 /// Runs our binary, which must succeed.
@@ -51,6 +49,14 @@ fn run<S: AsRef<OsStr>>(command: &str, arguments: &[S], input: &str) -> Result<S
     let errors = String::from_utf8_lossy(&output.stderr).into_owned();
     ensure!(output.status.success(), "quorate {command}: {errors}");
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+}
+
+/// Runs our binary, which must fail with this cause.
+fn is_refused<S: AsRef<OsStr>>(command: &str, arguments: &[S], cause: &str) -> Result<()> {
+    let output = try_run(command, arguments, "")?;
+    let errors = String::from_utf8_lossy(&output.stderr);
+    ensure!(!output.status.success() && errors.contains(cause), "quorate {command}: {errors}");
+    Ok(())
 }
 
 fn try_run<S: AsRef<OsStr>>(command: &str, arguments: &[S], input: &str) -> Result<Output> {
@@ -70,9 +76,7 @@ fn play(address: SocketAddr, script: &str) -> Result<()> {
 
 /// The tree as a client sees it, without the nodes that a server writes for itself.
 fn see(address: SocketAddr) -> Result<Tree> {
-    let mut client = Client::default();
-    client.connect(address, &Hello::new_session(), &[])?;
-    let mut tree = tree::read(&mut client)?;
+    let mut tree = tree::read(&mut Client::open(address)?)?;
     tree.retain(|path, _| path != "/zookeeper/config" && !path.ends_with("zookeeper_stats"));
     Ok(tree)
 }
@@ -80,21 +84,20 @@ fn see(address: SocketAddr) -> Result<Tree> {
 /// Starts a server of this kind from a backup, and compares the server's tree with `expected`.
 fn starts_from(file: &Path, kind: Kind, expected: &Tree) -> Result<()> {
     // Start Quorate first only to create the directories, which it does quickly.
-    let mut server = Server::start(Kind::QUORATE, config(&[]))?;
+    let mut server = Server::start(Kind::QUORATE, config())?;
     server.stop()?;
     let data = server.data_directory();
     std::fs::remove_dir_all(data.join("version-2"))?;
     run("restore", &[file, Path::new("--data-dir"), &data], "")?;
     server.start_again_as(kind.clone())?;
-    let difference = tree::difference(expected, &see(server.address())?);
-    ensure!(difference.is_none(), "{kind} on {}: {difference:?}", file.display());
-    Ok(())
+    tree::check_equal(expected, &see(server.address())?)
+        .with_context(|| format!("{kind} on {}", file.display()))
 }
 
 /// Backs up a running server twice: over a client connection, and from its files. Then starts a
 /// server from each backup; `to` is the kind of that server.
 fn backup_and_restore(from: Kind, to: Kind) -> Result<()> {
-    let server = Server::start(from, config(&[]))?;
+    let server = Server::start(from, config())?;
     let (address, dir) = (server.address(), tempfile::tempdir()?);
     play(address, FIRST)?;
     let before = see(address)?;
@@ -148,7 +151,7 @@ fn quorate_starts_from_zookeeper_backups() -> Result<()> {
 
 /// Makes three backups from the files of a running member: of its latest state, of an earlier zxid,
 /// and of an earlier time. The earlier zxid and time precede the member's latest snapshots.
-fn backup_from_journal(kind: &Kind) -> Result<()> {
+fn the_files_give_a_backup(kind: &Kind) -> Result<()> {
     let mut config = faults::config_of(kind);
     config.lines.push("snapCount=10".to_owned());
     let mut ensemble = Ensemble::new(&[kind.clone(), kind.clone(), kind.clone()], config)?;
@@ -179,24 +182,11 @@ fn backup_from_journal(kind: &Kind) -> Result<()> {
     })
 }
 
-#[test]
-fn the_files_of_raft_give_a_backup() -> Result<()> {
-    backup_from_journal(&Kind::RAFT)
-}
-
-#[test]
-fn the_files_of_paxos_give_a_backup() -> Result<()> {
-    backup_from_journal(&Kind::PAXOS)
-}
-
-#[test]
-fn the_files_of_totem_give_a_backup() -> Result<()> {
-    backup_from_journal(&Kind::TOTEM)
-}
+on_each_engine!(the_files_give_a_backup);
 
 #[test]
 fn a_backup_goes_through_a_pipe() -> Result<()> {
-    let start = || Server::start(Kind::QUORATE, config(&[]));
+    let start = || Server::start(Kind::QUORATE, config());
     let (from, to, scratch) = (start()?, start()?, tempfile::tempdir()?);
     play(from.address(), FIRST)?;
     let command = |name, server: &Server| -> Result<_> {
@@ -217,21 +207,10 @@ fn a_backup_goes_through_a_pipe() -> Result<()> {
     Ok(())
 }
 
-fn with_admin_server(kind: Kind) -> Result<(Server, SocketAddr)> {
-    let admin = std::net::SocketAddr::from(([127, 0, 0, 1], test_env::free_port()));
-    let lines = [
-        "admin.enableServer=true".to_owned(),
-        "admin.serverAddress=127.0.0.1".to_owned(),
-        format!("admin.serverPort={}", admin.port()),
-        "admin.rateLimiterIntervalInMS=0".to_owned(),
-    ];
-    Ok((Server::start(kind, config(&lines))?, admin))
-}
-
 /// Takes a backup through the admin server of one kind of server, and starts the other kind from
 /// it.
 fn backup_over_http(from: Kind, to: Kind) -> Result<()> {
-    let (server, admin) = with_admin_server(from)?;
+    let (server, admin) = with_admin_server(from, config())?;
     play(server.address(), FIRST)?;
     let (before, dir) = (see(server.address())?, tempfile::tempdir()?);
     let url = format!("http://{admin}");
@@ -256,7 +235,7 @@ fn our_admin_server_gives_a_backup() -> Result<()> {
 /// Two nodes are written in turn, so their versions never differ by more than one. A backup that
 /// read the two nodes at different times would show a larger difference.
 fn check_backup_consistency(kind: Kind) -> Result<()> {
-    let server = Server::start(kind, config(&[]))?;
+    let server = Server::start(kind, config())?;
     let (hosts, dir) = (server.address().to_string(), tempfile::tempdir()?);
     let many: String = (0..100).map(|n| format!("create /m{n} x\n")).collect();
     play(server.address(), &format!("create /a x\n{many}create /z x\nset /a 0\nset /z 0\n"))?;
@@ -298,7 +277,7 @@ const NODES: usize = 60;
 
 #[test]
 fn a_restore_resumes_after_an_interruption() -> Result<()> {
-    let server = Server::start(Kind::QUORATE, config(&[]))?;
+    let server = Server::start(Kind::QUORATE, config())?;
     let (hosts, dir) = (server.address().to_string(), tempfile::tempdir()?);
     let file = dir.path().join("file").display().to_string();
     // A few of these nodes fill one request.
@@ -324,7 +303,7 @@ fn a_restore_resumes_after_an_interruption() -> Result<()> {
 
 #[test]
 fn truncated_backups_and_existing_targets_are_refused() -> Result<()> {
-    let server = Server::start(Kind::QUORATE, config(&[]))?;
+    let server = Server::start(Kind::QUORATE, config())?;
     play(server.address(), FIRST)?;
     let dir = tempfile::tempdir()?;
     let (whole, cut) = (dir.path().join("whole"), dir.path().join("cut"));
@@ -333,20 +312,14 @@ fn truncated_backups_and_existing_targets_are_refused() -> Result<()> {
     let mut bytes = std::fs::read(&whole)?;
     bytes.truncate(bytes.len() / 2);
     std::fs::write(&cut, &bytes)?;
-    let arguments = [&cut, Path::new("--data-dir"), &data];
-    let refused = try_run("restore", &arguments, "")?;
-    let text = String::from_utf8_lossy(&refused.stderr);
-    ensure!(!refused.status.success() && text.contains("damaged or truncated"), "{text}");
+    is_refused("restore", &[&cut, Path::new("--data-dir"), &data], "damaged or truncated")?;
     ensure!(!data.exists(), "something was made of a bad backup");
-    let taken = try_run("backup", &["--server", &hosts, &whole.to_string_lossy()], "")?;
-    let text = String::from_utf8_lossy(&taken.stderr);
-    ensure!(!taken.status.success() && text.contains("already exists"), "{text}");
-    Ok(())
+    is_refused("backup", &["--server", &hosts, &whole.to_string_lossy()], "already exists")
 }
 
 #[test]
 fn a_partial_backup_cannot_replace_the_whole_tree() -> Result<()> {
-    let (server, admin) = with_admin_server(Kind::QUORATE)?;
+    let (server, admin) = with_admin_server(Kind::QUORATE, config())?;
     play(server.address(), FIRST)?;
     let (before, dir) = (see(server.address())?, tempfile::tempdir()?);
     let (hosts, url) = (server.address().to_string(), format!("http://{admin}"));
@@ -365,9 +338,7 @@ fn a_partial_backup_cannot_replace_the_whole_tree() -> Result<()> {
         ensure!(answer.status == 500 && error.contains("backup of /app only"), "{name}: {error}");
         let new = format!("{file}.data");
         for target in [&["--server", &hosts, "--path", "/", "--yes"][..], &["--data-dir", &new]] {
-            let refused = try_run("restore", &[&[&*file], target].concat(), "")?;
-            let text = String::from_utf8_lossy(&refused.stderr);
-            ensure!(!refused.status.success() && text.contains("of /app only"), "{name}: {text}");
+            is_refused("restore", &[&[&*file], target].concat(), "of /app only").context(name)?;
         }
         ensure!(see(server.address())? == before && !Path::new(&new).exists(), "{name}");
         run("restore", &[&*file, "--server", servers, "--path", top, "--yes"], "")?;
@@ -384,7 +355,7 @@ fn a_partial_backup_cannot_replace_the_whole_tree() -> Result<()> {
 #[test]
 #[ignore = "needs ZooKeeper"]
 fn zookeeper_starts_from_a_partial_backup() -> Result<()> {
-    let mut server = Server::start(Kind::QUORATE, config(&[]))?;
+    let mut server = Server::start(Kind::QUORATE, config())?;
     play(server.address(), FIRST)?;
     let (hosts, dir) = (server.address().to_string(), tempfile::tempdir()?);
     run("backup", &["--server", &hosts, "--path", "/app", &dir.path().to_string_lossy()], "")?;
@@ -402,7 +373,7 @@ fn zookeeper_starts_from_a_partial_backup() -> Result<()> {
 
 #[test]
 fn a_restored_queue_keeps_its_order() -> Result<()> {
-    let server = Server::start(Kind::QUORATE, config(&[]))?;
+    let server = Server::start(Kind::QUORATE, config())?;
     let (hosts, dir) = (server.address().to_string(), tempfile::tempdir()?);
     let file = dir.path().join("file").display().to_string();
     let consumed: String = (0..3).map(|n| format!("delete /q/n-{n:010}\n")).collect();

@@ -7,13 +7,13 @@ use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
 use e2e::faults;
 use e2e::load::create;
+use e2e::operator::{copy_directory, wait_within};
 use e2e::play::Client;
 use e2e::program::{Hello, Request, Value};
 use e2e::servers::Kind;
 use e2e::tree::{self, Tree};
 use std::fs;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use wire::{Acl, Id, OpCode};
 
 const ZAB: Kind = Kind::QUORATE;
@@ -23,8 +23,6 @@ const TIMEOUT_MS: i32 = 60_000;
 const EPHEMERAL: i32 = 1;
 const PERSISTENT_SEQUENTIAL: i32 = 2;
 const NO_AUTH: i32 = -102;
-/// The time between two checks of a condition.
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The maximum time until members reject each other.
 const REFUSAL_TIME_MAX: Duration = Duration::from_secs(20);
 
@@ -40,45 +38,22 @@ fn ensemble() -> Result<Ensemble> {
 }
 
 fn open(ensemble: &Ensemble, n: usize) -> Result<Client> {
-    let mut client = Client::default();
-    let hello = Hello { timeout_ms: TIMEOUT_MS, ..Hello::new_session() };
-    client.connect(ensemble.address(n), &hello, &[])?;
-    ensure!(client.is_connected(), "no session");
-    Ok(client)
+    Client::open_with_timeout(ensemble.address(n), TIMEOUT_MS)
 }
 
 /// Renews the session at a member.
 fn renew(client: &mut Client, ensemble: &Ensemble, n: usize) -> Result<()> {
-    let before = client.session.clone();
-    let hello = Hello { again: true, timeout_ms: TIMEOUT_MS, ..Hello::new_session() };
-    let items = client.connect(ensemble.address(n), &hello, &[])?;
-    ensure!(client.is_connected(), "member {} refuses the session: {items:?}", n + 1);
-    ensure!(client.session == before, "another session");
-    Ok(())
-}
-
-fn close(client: &mut Client) -> Result<()> {
-    client.exchange_to_end(&[Request::new(OpCode::CloseSession, Vec::new())]).map(drop)
-}
-
-fn path(path: &str) -> Value {
-    Value::Text(path.to_owned())
+    client.renew(ensemble.address(n), &Hello { timeout_ms: TIMEOUT_MS, ..Hello::again() })
 }
 
 fn create_with(client: &mut Client, at: &str, acl: &[Acl], mode: i32) -> Result<()> {
-    let mut list = Vec::new();
-    jute::Writer::new(&mut list).vector(acl);
-    let values = vec![path(at), Value::Bytes(vec![7; 300]), Value::Raw(list), Value::Int(mode)];
-    let (header, _) = tree::answers(client, &[Request::new(OpCode::Create, values)])?.remove(0);
-    ensure!(header.err == 0, "create {at}: {}", header.err);
-    Ok(())
+    let values = vec![at.into(), Value::Bytes(vec![7; 300]), Value::acl(acl), Value::Int(mode)];
+    client.perform(Request::new(OpCode::Create, values)).map(drop)
 }
 
 /// Writes data, and returns the error.
 fn set(client: &mut Client, at: &str, data: &str) -> Result<i32> {
-    let values = vec![path(at), Value::Bytes(data.into()), Value::Int(-1)];
-    let (header, _) = tree::answers(client, &[Request::new(OpCode::SetData, values)])?.remove(0);
-    Ok(header.err)
+    Ok(client.ask(Request::set_data(at, Value::Bytes(data.into()), -1))?.0.err)
 }
 
 /// An ACL that lets all clients read and one identity write.
@@ -90,12 +65,12 @@ fn guarded() -> [Acl; 2] {
 /// Reads the whole tree at a member, after a sync.
 fn read(ensemble: &Ensemble, n: usize) -> Result<Tree> {
     let mut client = open(ensemble, n)?;
-    tree::answers(&mut client, &[Request::new(OpCode::Sync, vec![path("/")])])?;
+    client.ask(Request::sync("/"))?;
     let mut tree = tree::read(&mut client)?;
     // Ignore this node's modification time: each member writes the first configuration itself when
     // it starts, and takes the time from its own clock.
     tree.get_mut("/zookeeper/config").context("no configuration")?.stat.mtime = 0;
-    close(&mut client)?;
+    client.close()?;
     Ok(tree)
 }
 
@@ -103,19 +78,14 @@ fn read(ensemble: &Ensemble, n: usize) -> Result<Tree> {
 fn agreed(ensemble: &Ensemble) -> Result<Tree> {
     let first = read(ensemble, 0)?;
     for n in 1..ensemble.size() {
-        if let Some(difference) = tree::difference(&first, &read(ensemble, n)?) {
-            anyhow::bail!("members 1 and {}: {difference}", n + 1);
-        }
+        tree::check_equal(&first, &read(ensemble, n)?)
+            .with_context(|| format!("member {}", n + 1))?;
     }
     Ok(first)
 }
 
-/// Checks that the tree has not changed.
 fn check_unchanged(ensemble: &Ensemble, before: &Tree) -> Result<()> {
-    match tree::difference(before, &agreed(ensemble)?) {
-        Some(difference) => anyhow::bail!("moved data differs: {difference}"),
-        None => Ok(()),
-    }
+    tree::check_equal(before, &agreed(ensemble)?).context("moved data")
 }
 
 /// Stops the leader last, so that no other member starts a new epoch or term.
@@ -157,11 +127,7 @@ fn move_all(ensemble: &mut Ensemble, to: &Kind) -> Result<()> {
 }
 
 #[test]
-fn an_ensemble_moves_between_all_engines() {
-    there_and_back().unwrap();
-}
-
-fn there_and_back() -> Result<()> {
+fn an_ensemble_moves_between_all_engines() -> Result<()> {
     let mut ensemble = ensemble()?;
     let mut owner = open(&ensemble, 0)?;
     create(&mut owner, "/kept", "data")?;
@@ -172,8 +138,7 @@ fn there_and_back() -> Result<()> {
     create_with(&mut owner, "/guarded", &guarded(), 0)?;
     create_with(&mut owner, "/mine", &Acl::open(), EPHEMERAL)?;
     ensure!(set(&mut owner, "/kept/3", "other")? == 0);
-    let delete = Request::new(OpCode::Delete, vec![path("/kept/4"), Value::Int(-1)]);
-    ensure!(tree::answers(&mut owner, &[delete])?[0].0.err == 0);
+    owner.perform(Request::delete("/kept/4"))?;
     let mut closing = open(&ensemble, 1)?;
     create_with(&mut closing, "/closing", &Acl::open(), EPHEMERAL)?;
 
@@ -203,8 +168,8 @@ fn there_and_back() -> Result<()> {
     }
 
     renew(&mut closing, &ensemble, 2)?;
-    close(&mut closing)?;
-    close(&mut owner)?;
+    closing.close()?;
+    owner.close()?;
     let after = agreed(&ensemble)?;
     ensure!(!after.contains_key("/mine") && !after.contains_key("/closing"), "sessions ended");
     ensure!(after.contains_key("/kept/seq-0000000205"), "the counter did not go on");
@@ -212,18 +177,14 @@ fn there_and_back() -> Result<()> {
 }
 
 #[test]
-fn members_that_were_moved_at_different_states_refuse_each_other() {
-    refuse_each_other().unwrap();
-}
-
-fn refuse_each_other() -> Result<()> {
+fn members_that_were_moved_at_different_states_refuse_each_other() -> Result<()> {
     let mut ensemble = ensemble()?;
     let mut client = open(&ensemble, 2)?;
     create(&mut client, "/everywhere", "")?;
     agreed(&ensemble)?;
     ensemble.stop(0)?;
     create(&mut client, "/not-everywhere", "")?;
-    close(&mut client)?;
+    client.close()?;
     stop_all(&mut ensemble)?;
     let checked: Vec<String> =
         (0..3).map(|n| ensemble.migrate(n, &["--check"])).collect::<Result<_>>()?;
@@ -234,28 +195,21 @@ fn refuse_each_other() -> Result<()> {
         ensemble.start_as(n, RAFT)?;
     }
     (1..3).try_for_each(|n| ensemble.wait_for(n))?;
-    let start = Instant::now();
-    while !ensemble.log_text(0)?.contains("its log began with another state") {
-        ensure!(start.elapsed() < REFUSAL_TIME_MAX, "{}", ensemble.log_text(0)?);
-        thread::sleep(POLL_INTERVAL);
-    }
+    let is_refused = || Ok(ensemble.log_text(0)?.contains("its log began with another state"));
+    wait_within(REFUSAL_TIME_MAX, "member 1 is refused", is_refused)?;
     let mut client = Client::default();
     client.connect(ensemble.address(0), &Hello::new_session(), &[])?;
     ensure!(!client.is_connected(), "the member with other data serves clients");
     let mut client = open(&ensemble, 1)?;
     create(&mut client, "/without-it", "")?;
-    close(&mut client)?;
+    client.close()?;
 
     // The operator moves the member's wrong data aside, and replaces it with a copy of the data
     // that another member had before the migration.
     ensemble.stop(0)?;
     let (own, others) = (ensemble.data_directory(0), ensemble.data_directory(1));
     let copy = own.with_file_name("copy");
-    fs::create_dir_all(copy.join("version-2"))?;
-    for entry in fs::read_dir(others.join("version-2.moved-1"))? {
-        let entry = entry?;
-        fs::copy(entry.path(), copy.join("version-2").join(entry.file_name()))?;
-    }
+    copy_directory(&others.join("version-2.moved-1"), &copy.join("version-2"))?;
     let from_copy = ["--to", "raft", "--from-data", copy.to_str().context("a path")?];
     let refused = ensemble.refused_migration(0, &from_copy)?;
     ensure!(refused.contains("move them away"), "{refused}");
@@ -270,5 +224,5 @@ fn refuse_each_other() -> Result<()> {
     }
     let mut client = open(&ensemble, 0)?;
     create(&mut client, "/again", "")?;
-    close(&mut client)
+    client.close().map(drop)
 }

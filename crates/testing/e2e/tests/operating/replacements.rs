@@ -1,6 +1,7 @@
 //! Reconfigurations after which the old members are stopped immediately. ZooKeeper, and Quorate
 //! over ZAB, refuse to replace all voters with observers in one step.
 
+use crate::on_each_engine;
 use anyhow::{Result, ensure};
 use e2e::ensemble::Ensemble;
 use e2e::faults;
@@ -43,17 +44,4 @@ fn old_voters_can_stop_after_reconfig(kind: &Kind) -> Result<()> {
     tokio::runtime::Runtime::new()?.block_on(async { tokio::time::timeout(TIME_MAX, run).await? })
 }
 
-#[test]
-fn old_voters_can_stop_after_reconfig_over_totem() -> Result<()> {
-    old_voters_can_stop_after_reconfig(&Kind::TOTEM)
-}
-
-#[test]
-fn old_voters_can_stop_after_reconfig_over_raft() -> Result<()> {
-    old_voters_can_stop_after_reconfig(&Kind::RAFT)
-}
-
-#[test]
-fn old_voters_can_stop_after_reconfig_over_paxos() -> Result<()> {
-    old_voters_can_stop_after_reconfig(&Kind::PAXOS)
-}
+on_each_engine!(old_voters_can_stop_after_reconfig);

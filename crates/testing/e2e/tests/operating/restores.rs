@@ -7,7 +7,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use base::Zxid;
 use e2e::ensemble::Ensemble;
 use e2e::play::Client;
-use e2e::program::{Hello, Request, Value};
+use e2e::program::Request;
 use e2e::raw;
 use e2e::servers::{Config, Kind, reference};
 use e2e::tree::{self, Tree};
@@ -15,7 +15,7 @@ use std::net::SocketAddr;
 use std::thread;
 use std::time::{Duration, Instant};
 use storage::{Compression, SnapshotWriter, StdDisk};
-use wire::{Acl, CONTAINER_OWNER, Id, NodeRecord, OPEN_ACL_ID, OpCode, StatPersisted};
+use wire::{Acl, CONTAINER_OWNER, Id, NodeRecord, OPEN_ACL_ID, StatPersisted};
 
 const AUTHORIZATION: &str = "Authorization: digest any:body\r\n";
 /// The sequence counter of the queue in the snapshot.
@@ -30,8 +30,7 @@ fn ensemble(kinds: &[Kind]) -> Result<(Ensemble, Vec<SocketAddr>)> {
         "4lw.commands.whitelist=*",
         "audit.enable=true",
     ];
-    let config = Config { lines: lines.map(str::to_owned).into(), properties: Vec::new() };
-    Ensemble::new(kinds, config)?.with_admin_servers()
+    Ok(Ensemble::new(kinds, Config::of(&lines))?.with_admin_servers())
 }
 
 /// A snapshot that contains a queue, and `count` nodes below `/many`.
@@ -69,23 +68,13 @@ fn foreign_list() -> Vec<Acl> {
     list
 }
 
-fn client(address: SocketAddr) -> Result<Client> {
-    let mut client = Client::default();
-    client.connect(address, &Hello::new_session(), &[])?;
-    Ok(client)
-}
-
 /// The tree as a client sees it on a member that has applied all writes.
 fn see(ensemble: &Ensemble, n: usize) -> Result<Tree> {
-    let mut tree = tree::read(&mut synced(ensemble, n)?)?;
+    let mut client = Client::open(ensemble.address(n))?;
+    client.ask(Request::sync("/"))?;
+    let mut tree = tree::read(&mut client)?;
     tree.retain(|path, _| !path.starts_with("/zookeeper"));
     Ok(tree)
-}
-
-fn synced(ensemble: &Ensemble, n: usize) -> Result<Client> {
-    let mut client = client(ensemble.address(n))?;
-    tree::answers(&mut client, &[Request::new(OpCode::Sync, vec![Value::Text("/".to_owned())])])?;
-    Ok(client)
 }
 
 fn restore(admin: SocketAddr, snapshot: &[u8]) -> Result<()> {
@@ -96,20 +85,14 @@ fn restore(admin: SocketAddr, snapshot: &[u8]) -> Result<()> {
     Ok(())
 }
 
-fn make(client: &mut Client, path: &str, flags: i32) -> Result<Vec<u8>> {
-    let (header, body) = tree::answers(client, &[create(path, flags)])?.remove(0);
-    ensure!(header.err == 0, "{path}: {}", header.err);
-    Ok(body)
-}
-
 /// One POST restores the snapshot on all members. Later concurrent POSTs to the other members
 /// change nothing.
 fn restores(kind: Kind) -> Result<()> {
     let (mut ensemble, admin) = ensemble(&[kind.clone(), kind.clone(), kind])?;
     ensemble.start_all()?;
-    let mut other = client(ensemble.address(2))?;
+    let mut other = Client::open(ensemble.address(2))?;
     for (path, flags) in [("/old", 0), ("/old/below", 0), ("/live", 0), ("/live/lock", 1)] {
-        make(&mut other, path, flags)?;
+        other.perform(create(path, flags))?;
     }
     let before = see(&ensemble, 0)?;
     let taken = snapshot(1000, &[(1, foreign_list()), (2, Acl::read_only())])?;
@@ -128,15 +111,15 @@ fn restores(kind: Kind) -> Result<()> {
         posts.into_iter().try_for_each(|post| post.join().expect("it does not panic"))
     })?;
     for n in 0..3 {
-        let difference = tree::difference(&after, &see(&ensemble, n)?);
-        ensure!(difference.is_none(), "member {}: {difference:?}", n + 1);
+        tree::check_equal(&after, &see(&ensemble, n)?)
+            .with_context(|| format!("member {}", n + 1))?;
     }
     let log = ensemble.log_text(0)?;
     let record = log.lines().find(|line| line.contains("znode=/many/7\t"));
     let record = record.context("no audit record")?;
     ensure!(record.contains("user=127.0.0.1,any\t") && record.contains("=create\t"), "{record}");
     // The client has kept its session, and the queue has kept its order.
-    let name = make(&mut other, "/queue/n-", 2)?;
+    let (_, name) = other.perform(create("/queue/n-", 2))?;
     ensure!(name.ends_with(b"/queue/n-0000001000"), "{:?}", String::from_utf8_lossy(&name));
     Ok(())
 }
@@ -177,9 +160,7 @@ fn interrupted<T>(
 }
 
 fn nodes(address: SocketAddr) -> Result<usize> {
-    let text = raw::word(address, "srvr")?;
-    let count = text.lines().find_map(|line| line.strip_prefix("Node count: "));
-    Ok(count.context("no count")?.trim().parse()?)
+    Ok(raw::field(address, "srvr", "Node count: ")?.trim().parse()?)
 }
 
 #[test]
@@ -187,7 +168,7 @@ fn nodes(address: SocketAddr) -> Result<usize> {
 fn a_restore_beside_zookeeper_survives_the_loss_of_members() -> Result<()> {
     let (mut ensemble, admin) = ensemble(&[Kind::QUORATE, Kind::QUORATE, reference()])?;
     ensemble.start_led_by_last_voter()?;
-    make(&mut client(ensemble.address(1))?, "/old", 0)?;
+    Client::open(ensemble.address(1))?.perform(create("/old", 0))?;
     // The leader is a ZooKeeper server, which rejects an ACL whose scheme it does not know.
     let refused = restore(admin[0], &snapshot(1, &[(1, foreign_list())])?);
     ensure!(refused.is_err_and(|error| error.to_string().contains("/list-1: the leader does not")));
@@ -208,8 +189,8 @@ fn a_restore_beside_zookeeper_survives_the_loss_of_members() -> Result<()> {
     let all = see(&ensemble, 0)?;
     ensure!(all.len() == MANY + 7, "{} nodes", all.len());
     for n in 1..3 {
-        let difference = tree::difference(&all, &see(&ensemble, n)?);
-        ensure!(difference.is_none(), "member {}: {difference:?}", n + 1);
+        tree::check_equal(&all, &see(&ensemble, n)?)
+            .with_context(|| format!("member {}", n + 1))?;
     }
     Ok(())
 }

@@ -11,32 +11,6 @@ use e2e::ensemble::Ensemble;
 use e2e::faults;
 use e2e::servers::Kind;
 
-/// Declares one test for each engine that has a journal. The tests go into a module that is named
-/// after the test function.
-macro_rules! on_each_engine {
-    ($($test:ident),* $(,)?) => {$(
-        mod $test {
-            use e2e::servers::Kind;
-
-            #[test]
-            fn over_raft() -> anyhow::Result<()> {
-                super::$test(&Kind::RAFT)
-            }
-
-            #[test]
-            fn over_paxos() -> anyhow::Result<()> {
-                super::$test(&Kind::PAXOS)
-            }
-
-            #[test]
-            fn over_totem() -> anyhow::Result<()> {
-                super::$test(&Kind::TOTEM)
-            }
-        }
-    )*};
-}
-use on_each_engine;
-
 /// An ensemble whose members have not been started.
 fn prepared(kind: &Kind, size: usize) -> Result<Ensemble> {
     let mut config = faults::config();

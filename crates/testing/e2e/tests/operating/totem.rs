@@ -119,7 +119,7 @@ fn a_member_that_cannot_dial_catches_up_and_keeps_its_sessions() -> Result<()> {
     // the member's first start, because a member without data could not join through that firewall.
     ensemble.start_all()?;
     ensemble.kill(2)?;
-    (0..2).try_for_each(|n| ensemble.prevent_dialling(2, n))?;
+    (0..2).for_each(|n| ensemble.prevent_dialling(2, n));
     ensemble.wait_for_all()?;
     run(async {
         let writer = client(&ensemble, 0).await?;

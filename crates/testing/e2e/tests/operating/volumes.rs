@@ -3,7 +3,6 @@
 use anyhow::{Context, Result, ensure};
 use e2e::load::{create, read_tree};
 use e2e::play::{Client, SUPER_DIGEST};
-use e2e::program::Hello;
 use e2e::servers::{Config, Kind, Server, reference};
 use e2e::volume::Volume;
 use std::fs;
@@ -11,15 +10,11 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 fn open(server: &Server) -> Result<Client> {
-    let mut client = Client::default();
-    client.connect(server.address(), &Hello::new_session(), &[])?;
-    ensure!(client.is_connected(), "no session: {}", server.log_tail());
-    Ok(client)
+    Client::open(server.address()).with_context(|| server.log_tail())
 }
 
 fn config(lines: &[&str]) -> Config {
-    let lines = [SUPER_DIGEST, "4lw.commands.whitelist=*"].iter().chain(lines);
-    Config { lines: lines.map(|line| (*line).to_owned()).collect(), properties: Vec::new() }
+    Config::of(&[&[SUPER_DIGEST, "4lw.commands.whitelist=*"], lines].concat())
 }
 
 /// The disk space that a server's files occupy, in bytes. The file lengths may be larger.

@@ -4,12 +4,13 @@
 use anyhow::{Result, ensure};
 use e2e::ensemble::{Ensemble, SERVE_TIME_MAX};
 use e2e::servers::{Kind, Server};
+use e2e::signals::KilledOnDrop;
 use e2e::{faults, raw};
 use quorate_client::Client;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use std::thread;
 use std::time::Duration;
 use wire::quorum::PeerType::{Observer, Participant};
@@ -188,13 +189,4 @@ fn a_reconfiguration_that_is_not_in_the_history_is_not_activated() -> Result<()>
     let after = with_client(ensemble.address(1), read)?;
     ensure!(after.contains("server.1="), "{after}");
     Ok(())
-}
-
-struct KilledOnDrop(Child);
-
-impl Drop for KilledOnDrop {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
 }

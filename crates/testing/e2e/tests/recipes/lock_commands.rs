@@ -1,12 +1,13 @@
 //! `quorate lock` and `quorate elect`, including contention with Curator and kazoo programs.
 
 use anyhow::{Context, Result, ensure};
+use e2e::operator::wait_within;
 use e2e::partner::Partner;
 use e2e::servers::{Config, Kind, Server, ours, reference};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Acquires a lock, prints `held`, and releases the lock after it reads a line from stdin.
 const KAZOO: &str = r#"
@@ -157,14 +158,9 @@ fn proxy(server: SocketAddr) -> Result<(SocketAddr, Receiver<TcpStream>)> {
 }
 
 fn exit_code(partner: &mut Partner) -> Result<Option<i32>> {
-    let deadline = Instant::now() + Duration::from_secs(25);
-    loop {
-        if let Some(status) = partner.process.try_wait()? {
-            return Ok(status.code());
-        }
-        ensure!(Instant::now() < deadline, "it hangs");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+    let has_exited = || Ok(partner.process.try_wait()?.is_some());
+    wait_within(Duration::from_secs(25), "it exits", has_exited)?;
+    Ok(partner.process.wait()?.code())
 }
 
 #[test]

@@ -4,12 +4,13 @@ use crate::operating::admin::ask;
 use anyhow::{Context, Result, ensure};
 use e2e::operator::{create, wait_until};
 use e2e::servers::{Config, Kind, Server, ours};
+use e2e::signals::KilledOnDrop;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 use tempfile::TempDir;
 use test_env::free_port;
 
@@ -42,7 +43,10 @@ pub(crate) fn is_refused(dir: &Path, line: &str, cause: &str) -> Result<()> {
 }
 
 /// A process of our binary with an HTTP port.
-struct Daemon(Child, SocketAddr);
+struct Daemon {
+    _process: KilledOnDrop,
+    address: SocketAddr,
+}
 
 impl Daemon {
     fn start(dir: &Path, line: &str) -> Result<Daemon> {
@@ -50,19 +54,13 @@ impl Daemon {
         let address = SocketAddr::from(([127, 0, 0, 1], free_port()));
         let mut command = ours(command)?;
         command.args(words.split_whitespace()).args(["--http", &address.to_string()]);
-        let daemon = Daemon(command.current_dir(dir).stdout(Stdio::null()).spawn()?, address);
+        let _process = KilledOnDrop(command.current_dir(dir).stdout(Stdio::null()).spawn()?);
         wait_until(line, || Ok(TcpStream::connect(address).is_ok()))?;
-        Ok(daemon)
+        Ok(Daemon { _process, address })
     }
 
     fn agent(dir: &Path, flags: &str) -> Result<Daemon> {
         Daemon::start(dir, &format!("agent --bind 127.0.0.1 --port 0 --dns 127.0.0.1:0 {flags}"))
-    }
-}
-
-impl Drop for Daemon {
-    fn drop(&mut self) {
-        let _ = (self.0.kill(), self.0.wait());
     }
 }
 
@@ -101,8 +99,8 @@ fn every_port_rejects_foreign_hosts_and_origins() -> Result<()> {
     for (address, path) in [
         (admin, "/commands/ruok"),
         (metrics, "/metrics"),
-        (agent.1, "/v1/health/service/web"),
-        (tx.1, "/v1/tx"),
+        (agent.address, "/v1/health/service/web"),
+        (tx.address, "/v1/tx"),
     ] {
         for (headers, is_served) in [
             ("Host: localhost", true),
@@ -131,8 +129,8 @@ fn every_port_requires_a_token_from_the_current_file() -> Result<()> {
     let ports = [
         (admin, "/commands"),
         (metrics, "/metrics"),
-        (agent.1, "/v1/health/service/web"),
-        (tx.1, "/v1/tx"),
+        (agent.address, "/v1/health/service/web"),
+        (tx.address, "/v1/tx"),
     ];
     let refusals = |token: &str| -> Result<usize> {
         let header = format!("Authorization: Bearer {token}");
@@ -140,7 +138,11 @@ fn every_port_requires_a_token_from_the_current_file() -> Result<()> {
     };
     ensure!((refusals("first")?, refusals("second")?) == (0, 4));
     ensure!(ask(admin, "GET", "/livez", "", &[])?.status == 200, "probes need no token");
-    is_refused(dir.path(), &format!("agent members --http {}", agent.1), "token is required")?;
+    is_refused(
+        dir.path(),
+        &format!("agent members --http {}", agent.address),
+        "token is required",
+    )?;
     fs::write(&file, "second\n")?;
     wait_until("the new file counts", || Ok((refusals("first")?, refusals("second")?) == (4, 0)))
 }
@@ -150,7 +152,7 @@ fn an_agent_with_tls_requires_a_client_certificate() -> Result<()> {
     let secrets = secrets()?;
     let (dir, own) = (secrets.path(), "--tls-cert tls.crt --tls-key tls.key");
     let agent = Daemon::agent(dir, &format!("{own} --tls-client-ca ca.crt --token-file tokens"))?;
-    let members = format!("agent members --token-file tokens --http {}", agent.1);
+    let members = format!("agent members --token-file tokens --http {}", agent.address);
     ensure!(run(dir, &format!("{members} {own} --tls-ca ca.crt"))? == Ok(()));
     is_refused(dir, &members, "no agent responds")?;
     is_refused(dir, &format!("{members} --tls-ca ca.crt"), "no agent responds")?;

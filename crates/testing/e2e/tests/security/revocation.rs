@@ -6,12 +6,12 @@ use anyhow::Result;
 use e2e::ensemble::Ensemble;
 use e2e::faults;
 use e2e::load::create;
+use e2e::operator::wait_within;
 use e2e::play::Client;
-use e2e::program::Hello;
 use e2e::servers::{Config, Kind, Server, reference};
 use std::path::Path;
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{fs, thread};
 use test_env::free_port;
 
 /// The settings of a server that uses this key store and checks all peer certificates with OCSP.
@@ -86,9 +86,7 @@ fn members_of_both_kinds_check_each_other_with_ocsp() {
     let mut ensemble = ensemble(&kinds, &responder).unwrap();
     ensemble.start_led_by_last_voter().unwrap();
     for n in 0..3 {
-        let mut client = Client::default();
-        client.connect(ensemble.address(n), &Hello::new_session(), &[]).unwrap();
-        create(&mut client, &format!("/{n}"), "").unwrap();
+        create(&mut Client::open(ensemble.address(n)).unwrap(), &format!("/{n}"), "").unwrap();
     }
     assert!(responder.asked() > 0);
 }
@@ -103,18 +101,10 @@ fn a_member_with_a_revoked_certificate_is_refused() {
     ensemble.configure(2, &format!("ssl.quorum.keyStore.location={}", revoked.display()));
     (0..3).for_each(|n| ensemble.start(n).unwrap());
     (0..2).for_each(|n| ensemble.wait_for(n).unwrap());
-    let log = || (0..2).map(|n| fs::read_to_string(ensemble.log_path(n)).unwrap()).collect();
-    let deadline = Instant::now() + Duration::from_secs(20);
-    loop {
-        let log: String = log();
-        let is_refused = |line: &str| {
-            line.contains("refused a member's connection") && line.contains("CN=2 was revoked at")
-        };
-        if log.lines().any(is_refused) {
-            break;
-        }
-        assert!(Instant::now() < deadline, "{log}");
-        thread::sleep(Duration::from_millis(20));
-    }
+    let is_refusal = |line: &str| {
+        line.contains("refused a member's connection") && line.contains("CN=2 was revoked at")
+    };
+    let is_logged = || Ok((ensemble.log_text(0)? + &ensemble.log_text(1)?).lines().any(is_refusal));
+    wait_within(Duration::from_secs(20), "the refusal is logged", is_logged).unwrap();
     assert_ne!(ensemble.leader(), Some(2));
 }

@@ -57,10 +57,7 @@ fn jaas(text: &str) -> Result<NamedTempFile> {
 
 /// The configuration of a server with the users from this JAAS file.
 fn with_jaas(file: &Path, lines: &[&str]) -> Config {
-    Config {
-        lines: lines.iter().map(|line| (*line).to_owned()).collect(),
-        properties: vec![jaas_property(file)],
-    }
+    Config { properties: vec![jaas_property(file)], ..Config::of(lines) }
 }
 
 fn jaas_property(file: &Path) -> String {
@@ -179,9 +176,7 @@ fn rolling_restarts_enable_quorum_sasl() -> Result<()> {
     for (round, line) in DEMANDED.into_iter().enumerate() {
         for n in 0..ensemble.size() {
             ensemble.configure(n, line);
-            ensemble.stop(n)?;
-            ensemble.start(n)?;
-            ensemble.wait_for_all()?;
+            ensemble.restart(n)?;
         }
         write_everywhere(&mut ensemble, round)?;
     }

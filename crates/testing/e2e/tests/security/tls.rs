@@ -9,7 +9,6 @@ use e2e::ensemble::Ensemble;
 use e2e::faults::{self, Campaign, Fault};
 use e2e::load::create;
 use e2e::play::Client;
-use e2e::program::Hello;
 use e2e::servers::{Config, Kind, Server, ours, reference, repository};
 use std::path::Path;
 use std::process::Command;
@@ -34,9 +33,7 @@ fn check(kinds: &[Kind; 3]) -> Result<()> {
     let mut ensemble = Ensemble::new(kinds, config)?;
     ensemble.start_led_by_last_voter()?;
     for n in 0..3 {
-        let mut client = Client::default();
-        client.connect(ensemble.address(n), &Hello::new_session(), &[])?;
-        create(&mut client, &format!("/{n}"), "")?;
+        create(&mut Client::open(ensemble.address(n))?, &format!("/{n}"), "")?;
     }
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! Wiped, restored and foreign data directories, and loss of quorum.
 
-use super::{on_each_engine, prepared, three, write};
+use super::{three, write};
+use crate::on_each_engine;
 use anyhow::{Result, ensure};
 use e2e::ensemble::Ensemble;
 use e2e::operator::{copy_directory, wait_until};
@@ -166,9 +167,7 @@ fn a_survivor_starts_a_new_ensemble(kind: &Kind) -> Result<()> {
 
 #[test]
 fn a_survivor_starts_a_new_ensemble_over_zab() -> Result<()> {
-    let mut ensemble = prepared(&Kind::QUORATE, 3)?;
-    ensemble.start_all()?;
-    write(&ensemble, 0, "/a")?;
+    let mut ensemble = three(&Kind::QUORATE)?;
     ensemble.stop(0)?;
     write(&ensemble, 1, "/lost")?;
     [1, 2].into_iter().try_for_each(|n| ensemble.kill(n))?;

@@ -1,6 +1,7 @@
 //! Scaling by editing the server lines, and adding a removed member again.
 
-use super::{on_each_engine, prepared, write};
+use super::{prepared, write};
+use crate::on_each_engine;
 use anyhow::{Result, ensure};
 use e2e::ensemble::Ensemble;
 use e2e::operator::wait_until;

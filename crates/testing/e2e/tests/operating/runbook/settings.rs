@@ -1,7 +1,8 @@
 //! Settings that differ between members, and the `synced_followers` metric that a rolling restart
 //! waits for.
 
-use super::{on_each_engine, prepared, three, write};
+use super::{prepared, three, write};
+use crate::on_each_engine;
 use anyhow::{Result, ensure};
 use e2e::operator::wait_until;
 use e2e::servers::Kind;
