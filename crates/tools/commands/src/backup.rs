@@ -37,13 +37,13 @@ use std::process::ExitCode;
 /// Runs `backup`; results go to stdout, errors and notices to stderr.
 #[must_use]
 pub fn back_up(arguments: &Backup) -> ExitCode {
-    report(create::run(arguments))
+    create::run(arguments).map_or_else(crate::fail, |()| ExitCode::SUCCESS)
 }
 
 /// Runs `restore`; results go to stdout, errors and notices to stderr.
 #[must_use]
 pub fn restore(arguments: &Restore) -> ExitCode {
-    report(restore::run(arguments))
+    restore::run(arguments).map_or_else(crate::fail, |()| ExitCode::SUCCESS)
 }
 
 /// Runs `action` with a client session. A large tree may change a lot while it is being read, so
@@ -58,14 +58,4 @@ fn with_client<T>(
         builder.request_timeout(4 * access.timeout()).watch_buffer(1 << 20)
     };
     runtime.block_on(access.with_client(servers, settings, action))
-}
-
-fn report(outcome: anyhow::Result<()>) -> ExitCode {
-    match outcome {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("quorate: {error:#}");
-            ExitCode::FAILURE
-        }
-    }
 }

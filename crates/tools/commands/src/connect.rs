@@ -82,6 +82,15 @@ impl Access {
     }
 }
 
+/// Runs `work` on a runtime of its own, on this thread.
+pub(crate) fn on_runtime<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let outcome = runtime.block_on(work);
+    // A thread may still be blocked in a DNS lookup or on stdin, and cannot be woken.
+    runtime.shutdown_background();
+    outcome
+}
+
 /// Reads a file with one identity per line, each as a scheme and credentials.
 ///
 /// # Errors

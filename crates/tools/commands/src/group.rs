@@ -49,10 +49,7 @@ pub fn run(arguments: &Arguments) -> ExitCode {
         Command::Join(join) => join.run().map(|()| ExitCode::SUCCESS),
         Command::Status(ask) => ask.run(),
     };
-    outcome.unwrap_or_else(|error| {
-        eprintln!("quorate: {error:#}");
-        ExitCode::FAILURE
-    })
+    outcome.unwrap_or_else(crate::fail)
 }
 
 impl StatusArguments {

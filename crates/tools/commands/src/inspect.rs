@@ -77,10 +77,7 @@ pub fn run(arguments: &Arguments) -> ExitCode {
         Ok(Verdict::Good) => ExitCode::SUCCESS,
         Ok(Verdict::Bad) => ExitCode::FAILURE,
         Err(error) if is_closed_pipe(&error) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("quorate: {error:#}");
-            ExitCode::FAILURE
-        }
+        Err(error) => crate::fail(error),
     }
 }
 

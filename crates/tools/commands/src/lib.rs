@@ -14,3 +14,11 @@ pub mod tx;
 pub mod tx_service;
 
 pub use connect::read_identities;
+
+use std::process::ExitCode;
+
+/// Prints the error that has ended a command. Returns the exit code 1.
+fn fail(error: anyhow::Error) -> ExitCode {
+    eprintln!("quorate: {error:#}");
+    ExitCode::FAILURE
+}

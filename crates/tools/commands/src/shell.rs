@@ -21,6 +21,7 @@ mod subtree;
 mod table;
 mod watching;
 
+use crate::connect::on_runtime;
 use clap::Args;
 use options::Options;
 use quorate_client::Properties;
@@ -73,17 +74,8 @@ pub fn run(arguments: &Arguments) -> ExitCode {
             return ExitCode::from(BAD_OPTIONS);
         }
     };
-    let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
-        Ok(runtime) => runtime,
-        Err(error) => {
-            eprintln!("quorate: {error}");
-            return ExitCode::FAILURE;
-        }
-    };
-    let code = runtime.block_on(run_with(options, properties));
-    // A thread may still be blocked reading stdin, and cannot be woken.
-    runtime.shutdown_background();
-    ExitCode::from(code)
+    on_runtime(async { Ok(run_with(options, properties).await) })
+        .map_or_else(crate::fail, ExitCode::from)
 }
 
 async fn run_with(options: Options, properties: Properties) -> u8 {

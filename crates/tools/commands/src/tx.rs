@@ -174,10 +174,7 @@ pub fn run(arguments: &Tx) -> ExitCode {
     match done {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
-        Err(error) => {
-            eprintln!("quorate: {error:#}");
-            ExitCode::FAILURE
-        }
+        Err(error) => crate::fail(error),
     }
 }
 

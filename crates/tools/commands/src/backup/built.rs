@@ -27,15 +27,10 @@ pub(crate) fn build(nodes: &Nodes, is_exact: bool) -> Result<(State, usize)> {
     lists.iter().for_each(|(list, id)| builder.acl(*id, list.to_vec()));
     let (mut left_out, mut last) = (0, Zxid::ZERO);
     for path in paths(nodes) {
-        let place = if path == "/" { "" } else { path };
+        let place = Cow::Borrowed(if path == "/" { "" } else { path });
         let Some(node) = nodes.get(path) else {
             let stat = StatPersisted::default();
-            builder.node(&NodeRecord {
-                path: place.into(),
-                data: None,
-                acl_id: OPEN_ACL_ID,
-                stat,
-            })?;
+            builder.node(&NodeRecord { path: place, data: None, acl_id: OPEN_ACL_ID, stat })?;
             continue;
         };
         last = last.max(Zxid(node.stat.mzxid.max(node.stat.pzxid)));
@@ -44,7 +39,7 @@ pub(crate) fn build(nodes: &Nodes, is_exact: bool) -> Result<(State, usize)> {
             continue;
         }
         builder.node(&NodeRecord {
-            path: Cow::Borrowed(place),
+            path: place,
             data: node.data.as_deref(),
             acl_id: lists.get(node.acl.as_slice()).copied().unwrap_or(OPEN_ACL_ID),
             stat: persisted(&node.stat),

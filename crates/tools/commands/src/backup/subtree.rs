@@ -7,7 +7,7 @@
 use crate::backup::snapshot::{State, TREE};
 use anyhow::{Result, ensure};
 use std::collections::BTreeSet;
-use tree::{Partial, Tree, TreeBuilder};
+use tree::{Partial, TreeBuilder};
 use wire::{OwnerKind, validate_path};
 
 /// Extracts the state of the subtree at `top`.
@@ -40,7 +40,7 @@ pub(crate) fn select(state: &State, top: &str) -> Result<State> {
         }
     }) {}
     outcome?;
-    for (session, timeout_ms) in sessions_of(tree, &owners) {
+    for (session, timeout_ms) in tree.sessions().filter(|(session, _)| owners.contains(session)) {
         builder.session(session, timeout_ms);
     }
     let partial = partial("", top);
@@ -52,13 +52,6 @@ pub(crate) fn select(state: &State, top: &str) -> Result<State> {
 pub(crate) fn partial(chroot: &str, top: &str) -> Option<Partial> {
     let is_whole = chroot.is_empty() && top == "/";
     (!is_whole).then(|| Partial { chroot: chroot.to_owned(), top: top.to_owned() })
-}
-
-fn sessions_of<'a>(
-    tree: &'a Tree,
-    owners: &'a BTreeSet<base::SessionId>,
-) -> impl Iterator<Item = (base::SessionId, i32)> + 'a {
-    tree.sessions().filter(|(session, _)| owners.contains(session))
 }
 
 /// Whether a node is `top`, or an ancestor or descendant of it. The root's path is empty.

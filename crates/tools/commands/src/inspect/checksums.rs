@@ -11,7 +11,7 @@ use crate::inspect::Verdict;
 use crate::inspect::backup::back_up;
 use crate::inspect::disk::Inspected;
 use crate::inspect::records::{Record, Records};
-use crate::inspect::repair::examine;
+use crate::inspect::repair::{examine, nothing};
 use crate::inspect::txn_text::{self, Detail};
 use anyhow::{Context, Result, bail};
 use base::Zxid;
@@ -106,8 +106,7 @@ pub(crate) fn fix(path: &Path, backup: &Path, out: &mut dyn Write) -> Result<Ver
             found.tell("CRC ERROR", out)?;
             bail!("no checksum can be fixed: {}", wound.text);
         }
-        writeln!(out, "{}: nothing to repair", path.display())?;
-        return Ok(Verdict::Good);
+        return nothing(path, out);
     }
     back_up(path, backup)?;
     writeln!(out, "copied to {}", backup.display())?;

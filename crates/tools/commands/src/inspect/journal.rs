@@ -8,6 +8,7 @@
 use crate::inspect::Verdict;
 use crate::inspect::backup::back_up;
 use crate::inspect::disk::Inspected;
+use crate::inspect::repair::nothing;
 use crate::inspect::slots::{Slots, base_of};
 use crate::inspect::txn_text::Detail;
 use anyhow::{Context, Result, anyhow, bail};
@@ -15,8 +16,7 @@ use clap::Args;
 use sorted::SortedMap;
 use std::fs::File;
 use std::io::{self, Read, Write};
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use storage::journal::{Checkpoint, Item, MAGIC, Record, Survey, TornTail, read_journal};
 use storage::{Disk, DiskFile};
 
@@ -167,10 +167,7 @@ pub(crate) fn repair(path: &Path, backup: Option<&Path>, out: &mut dyn Write) ->
     let parent = path.parent().filter(|dir| !dir.as_os_str().is_empty());
     let dir = parent.unwrap_or(Path::new("."));
     let survey = read_journal(&Inspected::read_only(), dir, None, |_| {})?;
-    let Some(torn) = survey.torn else {
-        writeln!(out, "{}: nothing to repair", path.display())?;
-        return Ok(Verdict::Good);
-    };
+    let Some(torn) = survey.torn else { return nothing(path, out) };
     writeln!(out, "{}", describe(&torn))?;
     let Some(backup) = backup else {
         writeln!(out, "nothing was changed; --cut --backup-to PATH cuts it")?;

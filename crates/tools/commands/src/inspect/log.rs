@@ -57,11 +57,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Verdict>
         print_past(arguments, *offset, out)?;
     }
     out.flush()?;
-    let mut verdict = Verdict::Good;
-    for finding in reader.findings() {
-        eprintln!("{}", describe(&disk, finding));
-        verdict = verdict_of(finding).unwrap_or(verdict);
-    }
+    let verdict = report(&disk, reader.findings());
     match failure {
         Some(error) => Err(anyhow!("{}", explain(&disk, &error))),
         None => Ok(verdict),
@@ -125,28 +121,10 @@ pub(crate) fn open(path: &Path) -> Result<(Inspected, LogReader<Inspected>)> {
     Ok((disk, reader))
 }
 
-/// Calls `visit` with every record. Reports anomalies on stderr.
-///
-/// # Errors
-/// If the log is damaged, or `visit` fails.
-pub(crate) fn each(
-    path: &Path,
-    mut visit: impl FnMut(&LogRecord<'_>, &Inspected) -> Result<()>,
-) -> Result<Verdict> {
-    let (disk, mut reader) = open(path)?;
-    loop {
-        match reader.next_record() {
-            Ok(Some(record)) => visit(&record, &disk)?,
-            Ok(None) => break,
-            Err(error) => return Err(anyhow!("{}", explain(&disk, &error))),
-        }
-    }
-    let mut verdict = Verdict::Good;
-    for finding in reader.findings() {
-        eprintln!("{}", describe(&disk, finding));
-        verdict = verdict_of(finding).unwrap_or(verdict);
-    }
-    Ok(verdict)
+/// Reports findings on stderr. The verdict is bad if any of them counts as damage.
+pub(crate) fn report(disk: &Inspected, findings: &[Finding]) -> Verdict {
+    findings.iter().for_each(|finding| eprintln!("{}", describe(disk, finding)));
+    if findings.iter().any(is_damage) { Verdict::Bad } else { Verdict::Good }
 }
 
 fn heading(path: &Path) -> Result<String> {
@@ -168,12 +146,10 @@ pub(crate) fn reading(tail: Tail) -> ReadOptions {
 }
 
 /// Whether a finding counts as damage. Out-of-order zxids do not.
-pub(crate) fn verdict_of(finding: &Finding) -> Option<Verdict> {
+pub(crate) fn is_damage(finding: &Finding) -> bool {
     match finding {
-        Finding::TornTail { .. } | Finding::TornMiddle { .. } | Finding::Gap { .. } => {
-            Some(Verdict::Bad)
-        }
-        Finding::Unbegun(_) | Finding::OutOfOrder { .. } => None,
+        Finding::TornTail { .. } | Finding::TornMiddle { .. } | Finding::Gap { .. } => true,
+        Finding::Unbegun(_) | Finding::OutOfOrder { .. } => false,
     }
 }
 

@@ -2,7 +2,7 @@
 //! and totals the changes to each subtree.
 
 use crate::inspect::{Verdict, log, txn_text};
-use anyhow::Result;
+use anyhow::{Result, anyhow};
 use base::{WallTime, Zxid};
 use sorted::StableSort;
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,10 +44,12 @@ impl Sum {
 /// If the log is damaged.
 pub(crate) fn run(path: &Path, node: &str, depth: usize, out: &mut dyn Write) -> Result<Verdict> {
     let mut sums = Sums::default();
-    let verdict = log::each(path, |record, _| {
+    let (disk, mut reader) = log::open(path)?;
+    let explain = |error| anyhow!("{}", log::explain(&disk, &error));
+    while let Some(record) = reader.next_record().map_err(explain)? {
         sums.add(&TxnRecord::decode(record.payload)?, record.payload.len());
-        Ok(())
-    })?;
+    }
+    let verdict = log::report(&disk, reader.findings());
     sums.print(out)?;
     sums.print_nodes(node, depth, out)?;
     Ok(verdict)

@@ -57,16 +57,12 @@ impl<'a> Ncdu<'a> {
         if has_children {
             self.open.push(path);
         }
-        while next.is_some() && self.open.last().is_some_and(|at| !is_below_some(next, at)) {
+        while next.zip(self.open.last()).is_some_and(|(next, at)| !is_below(next, at)) {
             self.open.pop();
             write!(self.out, "]")?;
         }
         Ok(())
     }
-}
-
-fn is_below_some(path: Option<&str>, ancestor: &str) -> bool {
-    path.is_some_and(|path| is_below(path, ancestor))
 }
 
 fn is_below(path: &str, ancestor: &str) -> bool {

@@ -102,7 +102,7 @@ fn tell(path: &Path, out: &mut dyn Write) -> Result<Verdict> {
     Ok(Verdict::Bad)
 }
 
-fn nothing(path: &Path, out: &mut dyn Write) -> Result<Verdict> {
+pub(crate) fn nothing(path: &Path, out: &mut dyn Write) -> Result<Verdict> {
     writeln!(out, "{}: nothing to repair", path.display())?;
     Ok(Verdict::Good)
 }

@@ -29,6 +29,12 @@ fn good(words: &[&str]) -> String {
     out
 }
 
+fn bad(words: &[&str]) -> String {
+    let (verdict, out) = inspect(words);
+    assert_eq!(verdict, Ok(Verdict::Bad), "{out}");
+    out
+}
+
 fn testdata(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../service/storage/testdata").join(name)
 }
@@ -120,8 +126,7 @@ fn a_torn_log_ends_where_its_good_part_ends() {
     let path = dir.path().join("torn");
     let bytes = fs::read(testdata("digest.log.1")).unwrap();
     fs::write(&path, &bytes[..900]).unwrap();
-    let (verdict, out) = inspect(&["log", text(&path)]);
-    assert_eq!(verdict, Ok(Verdict::Bad));
+    let out = bad(&["log", text(&path)]);
     assert!(out.ends_with("EOF reached after 8 txns.\n"), "{out}");
 }
 
@@ -217,8 +222,7 @@ fn summary_counts_descendants() {
 #[test]
 fn diff_output_matches_zookeeper() {
     let (old, new) = (testdata("digest.snapshot.0"), testdata("digest.snapshot.18"));
-    let (verdict, out) = inspect(&["diff", text(&old), text(&new), "--bytes", "1", "--nodes", "1"]);
-    assert_eq!(verdict, Ok(Verdict::Bad));
+    let out = bad(&["diff", text(&old), text(&new), "--bytes", "1", "--nodes", "1"]);
     let analysis = out.split_once("Printing").unwrap().1;
     assert_eq!(
         analysis,
@@ -235,8 +239,7 @@ fn diff_output_matches_zookeeper() {
          All layers compared.\n"
     );
     good(&["diff", "--exact", text(&new), text(&testdata("digest.snapshot.18.gz"))]);
-    let (verdict, out) = inspect(&["diff", "--exact", text(&old), text(&new)]);
-    assert_eq!(verdict, Ok(Verdict::Bad));
+    let out = bad(&["diff", "--exact", text(&old), text(&new)]);
     assert!(out.contains("Node /acl found only in right tree."), "{out}");
 }
 
@@ -275,8 +278,7 @@ fn logs_that_differ_are_compared_by_zxid() {
     let (short, other) = (dir.path().join("short"), dir.path().join("other"));
     let bytes = fs::read(&with).unwrap();
     fs::write(&short, &bytes[..900]).unwrap();
-    let (verdict, out) = inspect(&["diff", text(&short), text(&with)]);
-    assert_eq!(verdict, Ok(Verdict::Bad));
+    let out = bad(&["diff", text(&short), text(&with)]);
     assert!(out.starts_with("Transaction found only in right log: 11/20/26"), "{out}");
     let counts = "8 transactions in both, 0 only in left, 16 only in right, 0 different.\n";
     assert!(out.ends_with(counts), "{out}");
@@ -286,8 +288,7 @@ fn logs_that_differ_are_compared_by_zxid() {
     assert!(inspect(&["diff", text(&with), text(&other)]).0.unwrap_err().contains("checksum"));
     let backup = dir.path().join("backup");
     good(&["repair", text(&other), "--fix-checksums", "--backup-to", text(&backup)]);
-    let (verdict, out) = inspect(&["diff", text(&with), text(&other)]);
-    assert_eq!(verdict, Ok(Verdict::Bad));
+    let out = bad(&["diff", text(&with), text(&other)]);
     assert!(out.contains("create /a,hello,") && out.contains("create /a,iello,"), "{out}");
     assert!(
         out.ends_with("23 transactions in both, 0 only in left, 0 only in right, 1 different.\n")
@@ -312,8 +313,7 @@ fn single_files_verify_whatever_they_are_called() {
         let out = good(&["verify", text(&path)]);
         assert!(out.contains(&format!("ok   {}: ", path.display())), "{out}");
         flip(&path, 300);
-        let (verdict, out) = inspect(&["verify", text(&path)]);
-        assert_eq!(verdict, Ok(Verdict::Bad), "{out}");
+        let out = bad(&["verify", text(&path)]);
         assert!(out.contains("BAD ") && out.ends_with("NOT good\n"), "{out}");
     }
 }
@@ -336,23 +336,20 @@ fn damage_is_found_wherever_it_is() {
     let dir = data_dir();
     let log = inner(&dir, "log.1");
     flip(&log, position_of(&log, b"hello"));
-    let (verdict, out) = inspect(&["verify", text(dir.path())]);
-    assert_eq!(verdict, Ok(Verdict::Bad));
+    let out = bad(&["verify", text(dir.path())]);
     assert!(out.contains("checksum mismatch") && out.ends_with("NOT good\n"), "{out}");
 
     let dir = data_dir();
     let snapshot = inner(&dir, "snapshot.18");
     flip(&snapshot, 200);
-    let (verdict, out) = inspect(&["verify", text(dir.path())]);
-    assert_eq!(verdict, Ok(Verdict::Bad));
+    let out = bad(&["verify", text(dir.path())]);
     assert!(out.contains("BAD  ") && out.contains("24 transactions on"), "{out}");
 
     let dir = data_dir();
     let log = inner(&dir, "log.1");
     let bytes = fs::read(&log).unwrap();
     fs::write(&log, &bytes[..900]).unwrap();
-    let (verdict, out) = inspect(&["verify", text(dir.path())]);
-    assert_eq!(verdict, Ok(Verdict::Bad));
+    let out = bad(&["verify", text(dir.path())]);
     assert!(out.contains("torn tail at byte"), "{out}");
     good(&["verify", "--live", text(dir.path())]);
 }
@@ -370,11 +367,10 @@ fn a_change_under_a_good_checksum_is_found_by_the_digests() {
     flip(&log, data_at);
     let mut bytes = fs::read(&log).unwrap();
     let length = u32::from_be_bytes(bytes[payload_at - 4..payload_at].try_into().unwrap());
-    let checksum = adler32(&bytes[payload_at..payload_at + length as usize]);
-    bytes[payload_at - 12..payload_at - 4].copy_from_slice(&u64::from(checksum).to_be_bytes());
+    let checksum = storage::record_checksum(&bytes[payload_at..payload_at + length as usize]);
+    bytes[payload_at - 12..payload_at - 4].copy_from_slice(&checksum.to_be_bytes());
     fs::write(&log, bytes).unwrap();
-    let (verdict, out) = inspect(&["verify", text(dir.path())]);
-    assert_eq!(verdict, Ok(Verdict::Bad), "{out}");
+    let out = bad(&["verify", text(dir.path())]);
     assert!(out.contains("BAD  digest after 0x2: the log says"), "{out}");
     assert!(out.contains("log.1: 24 transactions"), "{out}");
 }
@@ -390,19 +386,9 @@ fn missing_transactions_after_the_snapshot_are_detected() {
     let bytes = fs::read(inner.join("log.1")).unwrap();
     fs::remove_file(inner.join("log.1")).unwrap();
     fs::write(inner.join("log.5"), [&bytes[..16], &bytes[offset..]].concat()).unwrap();
-    let (verdict, out) = inspect(&["verify", text(dir.path())]);
-    assert_eq!(verdict, Ok(Verdict::Bad), "{out}");
+    let out = bad(&["verify", text(dir.path())]);
     assert!(out.contains("log.5: 20 transactions, 0x5 to 0x18"), "{out}");
     assert!(out.contains("the transactions between 0x0 and 0x5 are missing: restore"), "{out}");
-}
-
-fn adler32(bytes: &[u8]) -> u32 {
-    let (mut a, mut b) = (1_u32, 0_u32);
-    for byte in bytes {
-        a = (a + u32::from(*byte)) % 65_521;
-        b = (b + a) % 65_521;
-    }
-    b << 16 | a
 }
 
 #[test]

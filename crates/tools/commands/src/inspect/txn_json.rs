@@ -6,76 +6,68 @@
 use crate::inspect::txn_text::name;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use wire::{Acls, CreateKind, Txn, TxnRecord};
 
 /// The transaction as an object. `offset` is the position of the record in its file.
 pub(crate) fn object(record: &TxnRecord<'_>, file: &str, offset: u64) -> Value {
     let header = &record.header;
-    let mut object = Map::new();
-    let mut put = |key: &str, value: Value| object.insert(key.to_owned(), value);
-    put("file", json!(file));
-    put("offset", json!(offset));
-    put("zxid", hex(header.zxid));
-    put("time", json!(header.time));
-    put("session", hex(header.client_id));
-    put("cxid", json!(header.cxid));
-    put("type", json!(name(&record.txn)));
+    let mut head = json!({
+        "file": file,
+        "offset": offset,
+        "zxid": hex(header.zxid),
+        "time": header.time,
+        "session": hex(header.client_id),
+        "cxid": header.cxid,
+        "type": name(&record.txn),
+    });
     if let Some(digest) = &record.digest {
-        put("digest", json!({ "version": digest.version, "tree": format!("{:#x}", digest.tree) }));
+        head["digest"] =
+            json!({ "version": digest.version, "tree": format!("{:#x}", digest.tree) });
     }
-    put_body(&mut object, &record.txn);
-    Value::Object(object)
+    with_body(head, &record.txn)
 }
 
-fn put_body(object: &mut Map<String, Value>, txn: &Txn<'_>) {
-    let mut put = |key: &str, value: Value| object.insert(key.to_owned(), value);
+/// Appends the fields of a transaction to the object `head`.
+fn with_body(mut head: Value, txn: &Txn<'_>) -> Value {
+    if let (Value::Object(head), Value::Object(body)) = (&mut head, body(txn)) {
+        head.extend(body);
+    }
+    head
+}
+
+fn body(txn: &Txn<'_>) -> Value {
     match txn {
         Txn::Create(create) => {
-            put("path", json!(create.path));
-            put("data", base64(create.data));
-            put("acl", acl(&create.acl));
-            put("ephemeral", json!(create.ephemeral));
-            put("parent_cversion", json!(create.parent_cversion));
+            let mut body = json!({
+                "path": create.path,
+                "data": base64(create.data),
+                "acl": acl(&create.acl),
+                "ephemeral": create.ephemeral,
+                "parent_cversion": create.parent_cversion,
+            });
             if let CreateKind::Ttl(ttl_ms) = create.kind {
-                put("ttl", json!(ttl_ms));
+                body["ttl"] = json!(ttl_ms);
             }
+            body
         }
-        Txn::Delete { path, .. } => {
-            put("path", json!(path));
-        }
+        Txn::Delete { path, .. } => json!({ "path": path }),
         Txn::SetData { path, data, version, .. } => {
-            put("path", json!(path));
-            put("data", base64(*data));
-            put("version", json!(version));
+            json!({ "path": path, "data": base64(*data), "version": version })
         }
         Txn::SetAcl { path, acl: list, version } => {
-            put("path", json!(path));
-            put("acl", acl(list));
-            put("version", json!(version));
+            json!({ "path": path, "acl": acl(list), "version": version })
         }
-        Txn::Check { path, version } => {
-            put("path", json!(path));
-            put("version", json!(version));
-        }
-        Txn::CreateSession { timeout_ms } => {
-            put("timeout", json!(timeout_ms));
-        }
+        Txn::Check { path, version } => json!({ "path": path, "version": version }),
+        Txn::CreateSession { timeout_ms } => json!({ "timeout": timeout_ms }),
         Txn::CloseSession { paths } => {
-            let paths = paths.map(|paths| paths.iter().map(|path| path.into_owned()).collect());
-            put("paths", json!(paths.map(|paths: Vec<String>| paths)));
+            json!({ "paths": paths.map(|paths| paths.iter().collect::<Vec<_>>()) })
         }
-        Txn::Error(code) => {
-            put("error", json!(code));
-        }
+        Txn::Error(code) => json!({ "error": code }),
         Txn::Multi(multi) => {
-            let parts = multi.iter().map(|(_, part)| {
-                let mut object = Map::new();
-                object.insert("type".to_owned(), json!(name(&part)));
-                put_body(&mut object, &part);
-                Value::Object(object)
-            });
-            put("parts", parts.collect());
+            let parts =
+                multi.iter().map(|(_, part)| with_body(json!({ "type": name(&part) }), &part));
+            json!({ "parts": parts.collect::<Value>() })
         }
     }
 }

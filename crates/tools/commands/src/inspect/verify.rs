@@ -129,11 +129,6 @@ impl Check<'_> {
         Ok(())
     }
 
-    fn note(&mut self, text: &str) -> Result<()> {
-        writeln!(self.out, "note {text}")?;
-        Ok(())
-    }
-
     /// Checks every snapshot. Returns the newest good one.
     fn snapshots(&mut self, dir: &Path) -> Result<Option<SnapshotFile>> {
         let mut newest = None;
@@ -189,7 +184,7 @@ impl Check<'_> {
         }
         self.findings(&findings)?;
         match failure {
-            Some(error) => self.bad(&log::explain(&self.disk.clone(), &error)),
+            Some(error) => self.bad(&log::explain(&self.disk, &error)),
             None => Ok(()),
         }
     }
@@ -197,9 +192,10 @@ impl Check<'_> {
     fn findings(&mut self, findings: &[Finding]) -> Result<()> {
         for finding in findings {
             let text = log::describe(&self.disk, finding);
-            match log::verdict_of(finding) {
-                Some(_) => self.bad(&text)?,
-                None => self.note(&text)?,
+            if log::is_damage(finding) {
+                self.bad(&text)?;
+            } else {
+                writeln!(self.out, "note {text}")?;
             }
         }
         Ok(())
@@ -245,7 +241,7 @@ impl Check<'_> {
         };
         let is_good = failure.is_none() && wrong == 0;
         if let Some(error) = failure {
-            self.bad(&format!("replay: {}", log::explain(&self.disk.clone(), &error)))?;
+            self.bad(&format!("replay: {}", log::explain(&self.disk, &error)))?;
         }
         if wrong > 0 {
             self.bad(&format!("{wrong} digests do not match: the replica has diverged"))?;

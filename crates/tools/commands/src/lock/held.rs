@@ -4,10 +4,11 @@
 //! command's orphans, so it can terminate the whole process tree. The second stage asks the kernel
 //! to send it SIGTERM if the supervisor dies too, and then execs the command.
 
+use crate::connect::on_runtime;
 use crate::lock::FAILED;
 use crate::lock::child::{KILL_NOW, STOP, exit_code, held};
 use crate::lock::processes::signal_descendants;
-use crate::lock::run::{Signals, on_runtime};
+use crate::lock::run::Signals;
 use anyhow::{Context, Result};
 use clap::Args;
 use rustix::io::Errno;

@@ -1,5 +1,6 @@
 //! Acquires the lock, and runs the command for as long as the lock is held.
 
+use crate::connect::on_runtime;
 use crate::lock::child::Child;
 use crate::lock::{BUSY, Elect, FAILED, Lock, LockTarget, Work};
 use anyhow::{Context, Result, ensure};
@@ -218,14 +219,6 @@ impl Signals {
         self.came = true;
         signal
     }
-}
-
-pub(crate) fn on_runtime<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let outcome = runtime.block_on(work);
-    // A DNS lookup may still be blocked.
-    runtime.shutdown_background();
-    outcome
 }
 
 /// The exit code that shells report for a process terminated by SIGINT.

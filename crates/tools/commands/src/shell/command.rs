@@ -186,11 +186,10 @@ impl Parsed {
         flag: &str,
         complaint: &str,
     ) -> Result<Option<T>, Failure> {
-        match self.value(flag).map(str::parse) {
-            None => Ok(None),
-            Some(Ok(number)) => Ok(Some(number)),
-            Some(Err(_)) => Err(Failure::Said(complaint.to_owned())),
-        }
+        self.value(flag)
+            .map(str::parse)
+            .transpose()
+            .map_err(|_| Failure::Said(complaint.to_owned()))
     }
 
     /// The argument at this index, if there is one.

@@ -33,12 +33,7 @@ impl Failure {
 
     /// The exit code of the process if this command was its last one.
     pub(crate) fn exit_code(&self) -> u8 {
-        match self {
-            Failure::UnknownCommand(_) => 127,
-            Failure::Usage(_) | Failure::NotConnected | Failure::Request(..) | Failure::Said(_) => {
-                1
-            }
-        }
+        if matches!(self, Failure::UnknownCommand(_)) { 127 } else { 1 }
     }
 }
 

@@ -1,5 +1,6 @@
 //! Formats values as zkCli prints them.
 
+use crate::shell::command::Parsed;
 use base::WallTime;
 use quorate_client::{Acl, Stat, perms};
 use sorted::StableSort;
@@ -15,6 +16,13 @@ pub(crate) fn say(text: &str) {
 /// Prints an error or a notice to stderr.
 pub(crate) fn tell(text: &str) {
     let _ = writeln!(std::io::stderr().lock(), "{text}");
+}
+
+/// Prints a stat if the line has the flag `-s`.
+pub(crate) fn say_stat_if_asked(parsed: &Parsed, of_node: &Stat) {
+    if parsed.has("s") {
+        say(&stat(of_node));
+    }
 }
 
 /// Formats a stat, one field per line.

@@ -7,10 +7,8 @@ pub(crate) fn split(line: &str) -> Vec<String> {
     let mut rest = line.trim_start();
     while let Some(first) = rest.chars().next() {
         let quoted = (first == '"' || first == '\'').then(|| rest[1..].split_once(first)).flatten();
-        let (word, after) = match quoted {
-            Some((word, after)) => (word, after),
-            None => rest.split_at(rest.find(char::is_whitespace).unwrap_or(rest.len())),
-        };
+        let end = || rest.find(char::is_whitespace).unwrap_or(rest.len());
+        let (word, after) = quoted.unwrap_or_else(|| rest.split_at(end()));
         words.push(word.to_owned());
         rest = after.trim_start();
     }

@@ -1,7 +1,7 @@
 //! Reads whole subtrees, level by level, with many requests in flight.
 
 use crate::shell::failure::{About, Failure};
-use quorate_client::{Bytes, Client, Error, ReadOp, ReadResult, Stat};
+use quorate_client::{Bytes, Client, Error, ReadOp, ReadResult};
 use sorted::{SortedMap, StableSort};
 
 /// The maximum number of requests in flight.
@@ -78,18 +78,6 @@ fn parent(path: &str) -> &str {
 /// The path of a child.
 pub(crate) fn below(parent: &str, name: &str) -> String {
     if parent == "/" { format!("/{name}") } else { format!("{parent}/{name}") }
-}
-
-/// A node's data and stat. `None` is null data, which differs from empty data.
-///
-/// # Errors
-/// As [`Client::get`].
-pub(crate) async fn data(client: &Client, path: &str) -> Result<(Option<Bytes>, Stat), Error> {
-    let (data, stat) = client.get(path).await?;
-    if !data.is_empty() {
-        return Ok((Some(data), stat));
-    }
-    Ok((or_null(client, path, data).await, stat))
 }
 
 /// Determines whether empty data is null. Only a multi-read reveals that, and servers before 3.6 do

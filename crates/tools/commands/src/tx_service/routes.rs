@@ -5,6 +5,7 @@ use crate::tx_service::entry::ANSWER_MAX;
 use crate::tx_service::service::{Refusal, Service};
 use crate::tx_service::step::Step;
 use crate::tx_service::{Doubts, Remedy, Resolution, Unresolved, figures};
+use axum::body::Bytes;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Path, Query, State};
 use axum::http::{StatusCode, header};
@@ -117,7 +118,7 @@ fn transaction(id: &str) -> Result<Id, Refusal> {
     parse_id(id).ok_or_else(|| Refusal::Bad(format!("{id:?} is not a transaction name")))
 }
 
-async fn begin(State(site): State<Site>, body: axum::body::Bytes) -> Response {
+async fn begin(State(site): State<Site>, body: Bytes) -> Response {
     site.run(async move |service: Arc<Service>| {
         let Begin { timeout, key, retry } = read(&body)?;
         let time = seconds(timeout, TIME.0, TIME.1)?;
@@ -144,11 +145,7 @@ async fn show(
     .await
 }
 
-async fn branch(
-    State(site): State<Site>,
-    Path(id): Path<String>,
-    body: axum::body::Bytes,
-) -> Response {
+async fn branch(State(site): State<Site>, Path(id): Path<String>, body: Bytes) -> Response {
     site.run(async move |service: Arc<Service>| {
         let Branch { database, branch } = read(&body)?;
         let Statements { begin, prepare, abandon, roll_back, .. } =
@@ -166,11 +163,7 @@ async fn branch(
     .await
 }
 
-async fn step(
-    State(site): State<Site>,
-    Path(id): Path<String>,
-    body: axum::body::Bytes,
-) -> Response {
+async fn step(State(site): State<Site>, Path(id): Path<String>, body: Bytes) -> Response {
     site.run(async move |service: Arc<Service>| {
         let step: Step = read(&body)?;
         let name = step.name.clone();
@@ -232,7 +225,7 @@ async fn in_doubt(State(site): State<Site>) -> Response {
     .await
 }
 
-async fn resolve(State(site): State<Site>, body: axum::body::Bytes) -> Response {
+async fn resolve(State(site): State<Site>, body: Bytes) -> Response {
     site.run(async move |service: Arc<Service>| {
         if !service.allows_resolve {
             let why = "the transaction server was started without --allow-resolve";

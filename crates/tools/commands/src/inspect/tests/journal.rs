@@ -1,7 +1,6 @@
 //! Tests of `inspect` on journals: intact, torn, and corrupt.
 
-use super::{flip, good, inspect, testdata, text};
-use crate::inspect::Verdict;
+use super::{bad, flip, good, inspect, testdata, text};
 use base::{Lsn, NodeId, Zxid};
 use broadcast::{ANNOUNCED, Base, Items, Slot, SlotKind};
 use bytes::Bytes;
@@ -213,8 +212,7 @@ fn repair_cuts_a_torn_tail_after_a_copy_and_nothing_else() {
     let last = whole.windows(5).position(|window| window == b"three").unwrap();
     flip(&path, last);
     let torn = fs::read(&path).unwrap();
-    let (verdict, told) = inspect(&["repair", text(&path)]);
-    assert_eq!(verdict, Ok(Verdict::Bad));
+    let told = bad(&["repair", text(&path)]);
     assert!(
         told.contains("torn tail at byte 280") && told.contains("nothing was changed"),
         "{told}"

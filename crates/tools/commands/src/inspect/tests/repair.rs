@@ -2,7 +2,7 @@
 //! check which damage is repaired and which is refused, and that nothing is written without a flag
 //! and a backup.
 
-use super::{flip, good, inspect, position_of, testdata, text};
+use super::{bad, flip, good, inspect, position_of, testdata, text};
 use crate::inspect::Verdict;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -89,18 +89,11 @@ fn a_repair_asks_for_its_flags_and_keeps_a_backup() {
 
 #[test]
 fn records_after_the_damage_are_cut_only_on_request() {
-    let dir = tempfile::tempdir().unwrap();
-    let (path, backup) = (dir.path().join("log.1"), dir.path().join("backup"));
-    fs::copy(testdata("digest.log.1"), &path).unwrap();
-    flip(&path, position_of(&path, b"world\0\0\0\x01"));
-    let before = fs::read(&path).unwrap();
-    let cut = ["repair", text(&path), "--cut", "--backup-to", text(&backup)];
-    assert!(inspect(&cut).0.unwrap_err().contains("--lose-records"));
-    assert_eq!(fs::read(&path).unwrap(), before);
-    assert!(!backup.exists());
-    good(&[&cut[..], &["--lose-records"]].concat());
-    assert_eq!(fs::read(&backup).unwrap(), before);
-    assert!(good(&["log", text(&path)]).ends_with("EOF reached after 11 txns.\n"));
+    let patient = LogFixture::of("digest.log.1");
+    flip(&patient.path, position_of(&patient.path, b"world\0\0\0\x01"));
+    assert!(patient.refused(&["--cut"]).contains("--lose-records"));
+    patient.repaired(&["--cut", "--lose-records"]);
+    assert!(good(&["log", text(&patient.path)]).ends_with("EOF reached after 11 txns.\n"));
 }
 
 #[test]
@@ -108,8 +101,7 @@ fn nothing_is_written_without_a_repair_flag_and_a_backup() {
     let patient = LogFixture::of("digest.log.1");
     flip(&patient.path, position_of(&patient.path, b"hello"));
     let before = patient.bytes();
-    let (verdict, out) = inspect(&["repair", text(&patient.path)]);
-    assert_eq!(verdict, Ok(Verdict::Bad));
+    let out = bad(&["repair", text(&patient.path)]);
     assert!(out.contains("checksum mismatch at byte") && out.contains("CRC ERROR - "), "{out}");
     assert!(out.contains("create /a,iello,"), "{out}");
     assert!(out.contains("  --cut cuts the file after zxid 0x1\n"), "{out}");
@@ -197,20 +189,18 @@ fn fix_checksums_accepts_a_flipped_payload() {
 #[test]
 fn fix_checksums_rejects_other_damage() {
     // Corrupt a length, an end marker, a type and a zxid; then tear the tail as a crash would.
-    let hello = |patient: &LogFixture| checksum_at(&patient.path, b"hello");
-    let patient = LogFixture::of("digest.log.1");
-    flip(&patient.path, hello(&patient) + 10);
-    assert!(patient.refused(&["--fix-checksums"]).contains("no checksum can be fixed"));
-    let patient = LogFixture::of("digest.log.1");
-    let end = checksum_at(&patient.path, b"hello") - 1;
-    flip(&patient.path, end);
-    assert!(patient.refused(&["--fix-checksums"]).contains("no checksum can be fixed"));
-    for (field, said) in [(12 + 31, "not only the checksum"), (12 + 19, "does not follow 0x1")] {
+    let hello = checksum_at(&testdata("digest.log.1"), b"hello");
+    let flipped = |at| {
         let patient = LogFixture::of("digest.log.1");
-        flip(&patient.path, hello(&patient) + field);
-        assert!(patient.refused(&["--fix-checksums"]).contains("no checksum can be fixed"));
-        let (verdict, out) = inspect(&["repair", text(&patient.path)]);
-        assert_eq!(verdict, Ok(Verdict::Bad));
+        flip(&patient.path, at);
+        assert!(patient.refused(&["--fix-checksums"]).contains("no checksum can be fixed"), "{at}");
+        patient
+    };
+    flipped(hello + 10);
+    flipped(hello - 1);
+    for (field, said) in [(12 + 31, "not only the checksum"), (12 + 19, "does not follow 0x1")] {
+        let patient = flipped(hello + field);
+        let out = bad(&["repair", text(&patient.path)]);
         assert!(out.contains(said), "{out}");
     }
     let patient = LogFixture::of("digest.log.1");

@@ -2,8 +2,7 @@
 //! records that the engine would reject.
 
 use super::journal::{journal_of, transactions};
-use super::{flip, good, inspect, position_of, text};
-use crate::inspect::Verdict;
+use super::{bad, flip, good, inspect, position_of, text};
 use base::{Machine, NodeId, Rng, Time, Zxid};
 use broadcast::{
     ANNOUNCED, Base, Context, Input, Item, Log, Output, Proposal, Record, Slot, SlotKind, View,
@@ -223,8 +222,7 @@ fn entries_without_votes_are_reported() {
     records.push(entry(next, SlotKind::Control, b"cut"));
     records.push(entry(next + 1, SlotKind::Item, b"an item"));
     let (dir, _) = journal(&records);
-    let (verdict, printed) = inspect(&["journal", text(dir.path())]);
-    assert_eq!(verdict, Ok(Verdict::Bad));
+    let printed = bad(&["journal", text(dir.path())]);
     for line in [
         " entry 6, no votes (it is shorter than its fields), 20 bytes\n",
         " entry 7, no votes (wrong entry type), 24 bytes\n",

@@ -12,9 +12,7 @@ pub(crate) async fn get(shell: &mut Shell, parsed: &Parsed) -> Result<(), Failur
     let path = parsed.path(0);
     let (acl, stat) = shell.client()?.acl(path).await.about(path)?;
     say(&show::acl(&acl));
-    if parsed.has("s") {
-        say(&show::stat(&stat));
-    }
+    show::say_stat_if_asked(parsed, &stat);
     Ok(())
 }
 
@@ -26,9 +24,7 @@ pub(crate) async fn set(shell: &mut Shell, parsed: &Parsed) -> Result<(), Failur
         return set_all(&client, path, &acl, version).await;
     }
     let stat = client.set_acl(path, acl, version).await.about(path)?;
-    if parsed.has("s") {
-        say(&show::stat(&stat));
-    }
+    show::say_stat_if_asked(parsed, &stat);
     Ok(())
 }
 

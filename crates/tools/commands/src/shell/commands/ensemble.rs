@@ -39,9 +39,7 @@ pub(crate) async fn config(shell: &mut Shell, parsed: &Parsed) -> Result<(), Fai
     };
     let text = String::from_utf8_lossy(&data);
     say(&if parsed.has("c") { for_clients(&text) } else { text.into_owned() });
-    if parsed.has("s") {
-        say(&show::stat(&stat));
-    }
+    show::say_stat_if_asked(parsed, &stat);
     Ok(())
 }
 
@@ -84,11 +82,8 @@ pub(crate) async fn reconfig(shell: &mut Shell, parsed: &Parsed) -> Result<(), F
         return Err(Failure::Usage(None));
     }
     // The version is printed in hexadecimal, so it is also parsed as hexadecimal.
-    let from_version = match parsed.value("v").map(|hex| i64::from_str_radix(hex, 16)) {
-        None => None,
-        Some(Ok(version)) => Some(version),
-        Some(Err(_)) => return refuse(complaint),
-    };
+    let from_version = parsed.value("v").map(|hex| i64::from_str_radix(hex, 16)).transpose();
+    let Ok(from_version) = from_version else { return refuse(complaint) };
     if is_whole && is_step {
         return refuse(
             "Can't use -file or -members together with -add or -remove (mixing incremental and \
@@ -106,9 +101,7 @@ pub(crate) async fn reconfig(shell: &mut Shell, parsed: &Parsed) -> Result<(), F
     let change = Reconfig { members, from_version, ..change };
     let (config, stat) = shell.client()?.reconfig(change).await.about("")?;
     say(&format!("Committed new configuration:\n{}", String::from_utf8_lossy(&config)));
-    if parsed.has("s") {
-        say(&show::stat(&stat));
-    }
+    show::say_stat_if_asked(parsed, &stat);
     Ok(())
 }
 

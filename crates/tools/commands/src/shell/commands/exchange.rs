@@ -14,7 +14,7 @@ use crate::shell::state::Shell;
 use crate::shell::subtree::{self, BATCH};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use quorate_client::{Acl, Client, Error, Id, Transaction};
+use quorate_client::{Acl, Client, Error, Id, Transaction, if_there};
 use serde::{Deserialize, Serialize};
 use std::io::Write;
 
@@ -56,10 +56,7 @@ struct Entry {
 impl Node {
     fn new(path: &str, data: Option<&[u8]>, acl: Vec<Acl>, ephemeral: bool) -> Node {
         let text = data.and_then(|data| std::str::from_utf8(data).ok()).map(str::to_owned);
-        let base64 = match &text {
-            Some(_) => None,
-            None => data.map(|data| BASE64_STANDARD.encode(data)),
-        };
+        let base64 = data.filter(|_| text.is_none()).map(|data| BASE64_STANDARD.encode(data));
         let acl = acl
             .into_iter()
             .map(|acl| Entry { perms: acl.perms, scheme: acl.id.scheme, id: acl.id.id })
@@ -120,16 +117,8 @@ async fn read(
         let calls: Vec<_> =
             batch.iter().map(|path| (path, client.get(path), client.acl(path))).collect();
         for (path, data, acl) in calls {
-            let (data, stat) = match data.await {
-                Ok(found) => found,
-                Err(Error::NoNode) => continue,
-                Err(error) => return Err(error).about(path),
-            };
-            let acl = match acl.await {
-                Ok((acl, _)) => acl,
-                Err(Error::NoNode) => continue,
-                Err(error) => return Err(error).about(path),
-            };
+            let Some((data, stat)) = if_there(data.await).about(path)? else { continue };
+            let Some((acl, _)) = if_there(acl.await).about(path)? else { continue };
             let is_ephemeral = stat.ephemeral_owner != 0;
             if is_ephemeral && !with_ephemerals {
                 left_out += 1;

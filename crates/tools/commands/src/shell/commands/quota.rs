@@ -43,14 +43,15 @@ impl Track {
         track
     }
 
-    fn limit(&mut self, flag: &str) -> Option<&mut i64> {
-        Some(match flag {
-            "n" => &mut self.count,
-            "b" => &mut self.bytes,
-            "N" => &mut self.count_hard,
-            "B" => &mut self.bytes_hard,
-            _ => return None,
-        })
+    /// Sets the limit that one of [`FLAGS`] names.
+    fn set(&mut self, flag: &str, limit: i64) {
+        match flag {
+            "n" => self.count = limit,
+            "b" => self.bytes = limit,
+            "N" => self.count_hard = limit,
+            "B" => self.bytes_hard = limit,
+            _ => {}
+        }
     }
 }
 
@@ -81,20 +82,14 @@ pub(crate) async fn list(shell: &mut Shell, parsed: &Parsed) -> Result<(), Failu
     let limits_at = below(&node_of(path), LIMITS);
     tell(&format!("absolute path is {limits_at}"));
     let text = |data: &[u8]| String::from_utf8_lossy(data).into_owned();
-    let (limits, _) = match client.get(&limits_at).await {
-        Ok(found) => found,
-        Err(Error::NoNode) => return Err(missing(path)),
-        Err(error) => return Err(error).about(&limits_at),
+    let Some((limits, _)) = if_there(client.get(&limits_at).await).about(&limits_at)? else {
+        return Err(Failure::Said(format!("quota for {path} does not exist.")));
     };
     say(&format!("Output quota for {path} {}", text(&limits)));
     let usage_at = below(&node_of(path), USAGE);
     let (usage, _) = client.get(&usage_at).await.about(&usage_at)?;
     say(&format!("Output stat for {path} {}", text(&usage)));
     Ok(())
-}
-
-fn missing(path: &str) -> Failure {
-    Failure::Said(format!("quota for {path} does not exist."))
 }
 
 pub(crate) async fn set(shell: &mut Shell, parsed: &Parsed) -> Result<(), Failure> {
@@ -160,9 +155,7 @@ async fn store(client: &Client, path: &str, wanted: &[(&str, i64)]) -> Result<()
     let old = track(client, &limits_at).await?;
     let mut limits = old.unwrap_or(Track::UNLIMITED);
     for (flag, value) in wanted {
-        if let Some(limit) = limits.limit(flag) {
-            *limit = *value;
-        }
+        limits.set(flag, *value);
     }
     if old.is_some() {
         client.set(&limits_at, limits.to_string(), None).await.about(&limits_at)?;
@@ -211,18 +204,13 @@ pub(crate) async fn delete(shell: &mut Shell, parsed: &Parsed) -> Result<(), Fai
     let flags: Vec<&str> = FLAGS.into_iter().filter(|flag| parsed.has(flag)).collect();
     if !flags.is_empty() {
         for flag in flags {
-            if let Some(limit) = limits.limit(flag) {
-                *limit = NONE;
-            }
+            limits.set(flag, NONE);
         }
         client.set(&limits_at, limits.to_string(), None).await.about(&limits_at)?;
         return Ok(());
     }
     for node in [below(&own, USAGE), limits_at] {
-        match client.delete(&node, None).await {
-            Ok(()) | Err(Error::NoNode) => {}
-            Err(error) => return Err(error).about(&node),
-        }
+        if_there(client.delete(&node, None).await).about(&node)?;
     }
     // Also remove the ancestors of the quota's nodes, unless other quotas need them.
     let mut node = own.as_str();

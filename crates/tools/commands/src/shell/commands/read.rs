@@ -8,26 +8,24 @@ use crate::shell::subtree;
 use crate::shell::watching::On;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use quorate_client::Error;
+use quorate_client::{Error, if_there};
 
 pub(crate) async fn get(shell: &mut Shell, parsed: &Parsed) -> Result<(), Failure> {
     let (client, path) = (shell.client()?, parsed.path(0));
     let (data, stat) = if wants_watch(parsed, "get [-s] [-w] path") {
         let (data, stat, watch) = client.get_watched(path).await.about(path)?;
         shell.watching.follow(watch, On::Data);
-        (subtree::or_null(&client, path, data).await, stat)
+        (data, stat)
     } else {
-        subtree::data(&client, path).await.about(path)?
+        client.get(path).await.about(path)?
     };
-    match data {
+    match subtree::or_null(&client, path, data).await {
         None => say("null"),
         Some(data) if parsed.has("b") => say(&BASE64_STANDARD.encode(data)),
         Some(data) if parsed.has("x") => say(&show::hexdump(&data)),
         Some(data) => say(&String::from_utf8_lossy(&data)),
     }
-    if parsed.has("s") {
-        say(&show::stat(&stat));
-    }
+    show::say_stat_if_asked(parsed, &stat);
     Ok(())
 }
 
@@ -45,9 +43,7 @@ pub(crate) async fn ls(shell: &mut Shell, parsed: &Parsed) -> Result<(), Failure
         client.children_with_stat(path).await.about(path)?
     };
     say(&show::list(names));
-    if parsed.has("s") {
-        say(&show::stat(&stat));
-    }
+    show::say_stat_if_asked(parsed, &stat);
     Ok(())
 }
 
@@ -65,10 +61,8 @@ async fn ls_all(shell: &Shell, top: &str, is_watched: bool) -> Result<(), Failur
     }
     let paths = subtree::paths(&client, top).await?;
     for path in paths.iter().filter(|_| is_watched) {
-        match client.children_watched(path).await {
-            Ok((_, watch)) => shell.watching.follow(watch, On::Children),
-            Err(Error::NoNode) => {}
-            Err(error) => return Err(error).about(path),
+        if let Some((_, watch)) = if_there(client.children_watched(path).await).about(path)? {
+            shell.watching.follow(watch, On::Children);
         }
     }
     say(&subtree::children_together(paths).join("\n"));

@@ -78,9 +78,7 @@ pub(crate) async fn set(shell: &mut Shell, parsed: &Parsed) -> Result<(), Failur
     };
     let version = version(parsed)?;
     let stat = shell.client()?.set(path, data, version).await.about(path)?;
-    if parsed.has("s") {
-        say(&show::stat(&stat));
-    }
+    show::say_stat_if_asked(parsed, &stat);
     Ok(())
 }
 
