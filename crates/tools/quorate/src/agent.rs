@@ -7,6 +7,7 @@ mod process;
 
 pub(crate) use flags::with_consul_flags;
 
+use crate::serve::conclude;
 use agent::Keyring;
 use agent::config::Sources;
 use clap::{Args, Subcommand};
@@ -57,37 +58,20 @@ enum Command {
 pub(crate) fn run(arguments: Arguments) -> ExitCode {
     match arguments.command {
         None => process::serve(&arguments.flags, &arguments.log),
-        Some(Command::Validate { paths }) => validate(paths),
-        Some(Command::Ask(command)) => ask::run(&command),
-        Some(Command::Keygen) => match Keyring::generate() {
-            Ok(key) => {
-                println!("{key}");
-                ExitCode::SUCCESS
-            }
-            Err(error) => fail(FAILURE, &format!("cannot get random numbers: {error}")),
-        },
-    }
-}
-
-fn validate(paths: Vec<PathBuf>) -> ExitCode {
-    let validated =
-        Flags::default().options(&Sources::of_paths(paths)).and_then(|(options, warnings)| {
-            warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
-            options.validate().map_err(|error| error.to_string())
-        });
-    match validated {
-        Ok(()) => {
-            println!("The configuration is valid.");
-            ExitCode::SUCCESS
+        Some(Command::Validate { paths }) => conclude(validate(paths)),
+        Some(Command::Ask(command)) => conclude(ask::run(&command, &mut std::io::stdout().lock())),
+        Some(Command::Keygen) => {
+            let key =
+                Keyring::generate().map_err(|error| format!("cannot get random numbers: {error}"));
+            conclude(key.map(|key| println!("{key}")))
         }
-        Err(text) => fail(FAILURE, &text),
     }
 }
 
-fn fail(code: u8, text: &str) -> ExitCode {
-    eprintln!("quorate: {text}");
-    ExitCode::from(code)
+fn validate(paths: Vec<PathBuf>) -> Result<(), String> {
+    let (options, warnings) = Flags::default().options(&Sources::of_paths(paths))?;
+    warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
+    options.validate().map_err(|error| error.to_string())?;
+    println!("The configuration is valid.");
+    Ok(())
 }
-
-const FAILURE: u8 = 1;
-const BAD_ARGUMENTS: u8 = 2;

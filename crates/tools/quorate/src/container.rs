@@ -7,10 +7,10 @@
 //! that script's.
 
 use crate::own_binary;
-use crate::serve::fail;
+use crate::serve::conclude;
+use crate::sources::variable;
 use clap::Args;
 use std::ffi::OsString;
-use std::fmt::Write;
 use std::fs;
 use std::io;
 use std::os::unix::fs::{MetadataExt, lchown};
@@ -48,16 +48,10 @@ They apply only while $ZOO_CONF_DIR/zoo.cfg and $ZOO_DATA_DIR/myid do not exist.
 
 /// Runs the command. It execs another program, and so returns only on failure.
 pub(crate) fn run(arguments: &Arguments) -> ExitCode {
-    match prepare(arguments) {
-        Ok(next) => fail(FAILURE, &become_command(next)),
-        Err(text) => fail(FAILURE, &text),
-    }
-}
-
-/// Replaces this process with `command`. Returns only with an error message.
-fn become_command(mut command: Command) -> String {
-    let error = command.exec();
-    format!("{}: {error}", command.get_program().display())
+    conclude(prepare(arguments).and_then(|mut next| {
+        let error = next.exec();
+        Err(format!("{}: {error}", next.get_program().display()))
+    }))
 }
 
 /// Prepares the container, and returns the command to exec.
@@ -91,10 +85,6 @@ fn prepare(arguments: &Arguments) -> Result<Command, String> {
 /// Looks up an environment variable; `None` if it is not set.
 type Variable<'a> = &'a dyn Fn(&str) -> Option<String>;
 
-fn variable(name: &str) -> Option<String> {
-    Some(std::env::var_os(name)?.to_string_lossy().into_owned())
-}
-
 fn given(variable: Variable<'_>, name: &str, default: &str) -> String {
     variable(name).filter(|value| !value.is_empty()).unwrap_or_else(|| default.to_owned())
 }
@@ -121,23 +111,17 @@ impl Directories {
 
 /// Generates the text of `zoo.cfg` from the variables.
 fn zoo_cfg(variable: Variable<'_>) -> String {
-    let mut text = String::new();
-    for (key, name, default) in KEYS {
-        let value = given(variable, name, default);
-        writeln!(text, "{key}={value}").expect("a text takes everything");
-    }
-    let words = |name, default| given(variable, name, default);
-    for server in words("ZOO_SERVERS", "server.1=localhost:2888:3888;2181").split_whitespace() {
-        writeln!(text, "{server}").expect("a text takes everything");
-    }
-    let allowed = words("ZOO_4LW_COMMANDS_WHITELIST", "");
+    let value = |name, default| given(variable, name, default);
+    let mut lines =
+        KEYS.map(|(key, name, default)| format!("{key}={}", value(name, default))).to_vec();
+    let servers = value("ZOO_SERVERS", "server.1=localhost:2888:3888;2181");
+    lines.extend(servers.split_whitespace().map(str::to_owned));
+    let allowed = value("ZOO_4LW_COMMANDS_WHITELIST", "");
     if !allowed.is_empty() {
-        writeln!(text, "4lw.commands.whitelist={allowed}").expect("a text takes everything");
+        lines.push(format!("4lw.commands.whitelist={allowed}"));
     }
-    for line in words("ZOO_CFG_EXTRA", "").split_whitespace() {
-        writeln!(text, "{line}").expect("a text takes everything");
-    }
-    text
+    lines.extend(value("ZOO_CFG_EXTRA", "").split_whitespace().map(str::to_owned));
+    lines.join("\n") + "\n"
 }
 
 /// The keys that are always in the file, each with its variable and default.
@@ -217,7 +201,6 @@ fn give(path: &Path, user: User) -> io::Result<()> {
 
 const DATA_DIR: &str = "/data";
 const DATA_LOG_DIR: &str = "/datalog";
-const FAILURE: u8 = 1;
 
 #[cfg(test)]
 mod tests {

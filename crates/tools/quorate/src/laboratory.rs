@@ -1,5 +1,6 @@
 //! `quorate lab`: serves the laboratory's page, and answers its requests.
 
+use crate::serve::conclude;
 use crate::signals::Signals;
 use axum::Router;
 use axum::body::Body;
@@ -75,11 +76,7 @@ fn serve(arguments: &Arguments, fragment: &str) -> ExitCode {
         signals.wait();
         Ok(())
     };
-    if let Err(error) = serve() {
-        eprintln!("quorate: {error}");
-        return ExitCode::FAILURE;
-    }
-    ExitCode::SUCCESS
+    conclude(serve())
 }
 
 /// Without a desktop this does nothing, and the reader opens the printed address.

@@ -2,6 +2,7 @@
 //! install, generated from the same declarations as the help.
 
 use crate::Cli;
+use crate::serve::conclude;
 use clap::{Args, CommandFactory};
 use clap_complete::Shell;
 use std::path::PathBuf;
@@ -30,11 +31,6 @@ pub(crate) fn complete(arguments: &Completions) -> ExitCode {
 }
 
 pub(crate) fn write(arguments: &Manual) -> ExitCode {
-    match clap_mangen::generate_to(Cli::command(), &arguments.folder) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("quorate: {}: {error}", arguments.folder.display());
-            ExitCode::FAILURE
-        }
-    }
+    let written = clap_mangen::generate_to(Cli::command(), &arguments.folder);
+    conclude(written.map_err(|error| format!("{}: {error}", arguments.folder.display())))
 }

@@ -52,7 +52,7 @@ configuration, 3 the server is running, or its data directory cannot be used";
 
 /// Runs the command; results go to stdout, errors to stderr.
 pub(crate) fn run(arguments: &Arguments) -> ExitCode {
-    let config = match load(arguments) {
+    let config = match sources::config_of(&arguments.file) {
         Ok(config) => config,
         Err(text) => return fail(BAD_CONFIG, &text),
     };
@@ -60,10 +60,6 @@ pub(crate) fn run(arguments: &Arguments) -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => fail(error.exit_code(), &error.to_string()),
     }
-}
-
-fn load(arguments: &Arguments) -> Result<Config, String> {
-    Ok(sources::finish(sources::of_file(&arguments.file)?)?.config)
 }
 
 fn perform(arguments: &Arguments, config: Config) -> Result<(), MigrationError> {

@@ -2,6 +2,7 @@
 //! meant for servers that do not purge automatically (`autopurge.purgeInterval`), and can be used
 //! while they are running.
 
+use crate::serve::conclude;
 use crate::sources;
 use clap::Args;
 use std::path::{Path, PathBuf};
@@ -31,19 +32,10 @@ pub(crate) struct Arguments {
 
 /// Runs the command; prints each file that it removes.
 pub(crate) fn run(arguments: &Arguments) -> ExitCode {
-    match perform(arguments) {
-        Ok(removed) => {
-            removed.iter().for_each(|path| println!("Removing file: {}", path.display()));
-            ExitCode::SUCCESS
-        }
-        Err(text) => {
-            eprintln!("quorate: {text}");
-            ExitCode::FAILURE
-        }
-    }
+    conclude(perform(arguments))
 }
 
-fn perform(arguments: &Arguments) -> Result<Vec<PathBuf>, String> {
+fn perform(arguments: &Arguments) -> Result<(), String> {
     let dirs = match arguments.folders.as_slice() {
         [both] => Dirs::single(both),
         [log, data, ..] => Dirs { data: data.clone(), log: log.clone() },
@@ -55,12 +47,14 @@ fn perform(arguments: &Arguments) -> Result<Vec<PathBuf>, String> {
         }
     }
     let keep = usize::try_from(arguments.keep).unwrap_or(usize::MAX);
-    storage::purge(&StdDisk, &dirs, keep).map_err(|error| error.to_string())
+    let removed = storage::purge(&StdDisk, &dirs, keep).map_err(|error| error.to_string())?;
+    removed.iter().for_each(|path| println!("Removing file: {}", path.display()));
+    Ok(())
 }
 
 /// The directories of the engine that the server is configured to run.
 fn of_config(file: &Path) -> Result<Dirs, String> {
-    let config = sources::finish(sources::of_file(file)?)?.config;
+    let config = sources::config_of(file)?;
     let engine = config.ensemble.as_ref().map(|ensemble| ensemble.engine.kind);
     let folder = engine.map_or("", |engine| engine.capabilities().folder);
     let dir = |dir: &Path| if folder.is_empty() { dir.to_owned() } else { dir.join(folder) };

@@ -38,8 +38,7 @@ is running, or its data directory cannot be used";
 
 /// Runs the command; results go to stdout, errors to stderr.
 pub(crate) fn run(arguments: &Arguments) -> ExitCode {
-    let loaded = sources::of_file(&arguments.file).and_then(sources::finish);
-    match loaded.map(|loaded| perform(arguments, loaded.config)) {
+    match sources::config_of(&arguments.file).map(|config| perform(arguments, config)) {
         Ok(Ok(code)) => code,
         Ok(Err(error)) => fail(error.exit_code(), &error.to_string()),
         Err(text) => fail(BAD_CONFIG, &text),

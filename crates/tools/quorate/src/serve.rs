@@ -83,7 +83,7 @@ Environment:
 Exit codes: 0 stopped by a signal, or valid for --check, 1 failure (port in use, corrupt data),
 2 bad arguments or configuration, 3 data directory unusable";
 
-fn key_value(text: &str) -> Result<(String, String), String> {
+pub(crate) fn key_value(text: &str) -> Result<(String, String), String> {
     let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
     Ok((key.trim().to_owned(), value.trim().to_owned()))
 }
@@ -214,6 +214,11 @@ pub(crate) fn fail(code: u8, text: &str) -> ExitCode {
     ExitCode::from(code)
 }
 
+/// The exit code for the outcome of a command. An error is reported, and gives [`FAILURE`].
+pub(crate) fn conclude(outcome: Result<(), impl ToString>) -> ExitCode {
+    outcome.map_or_else(|error| fail(FAILURE, &error.to_string()), |()| ExitCode::SUCCESS)
+}
+
 /// Raises the open file limit to the hard limit, since each connection needs a file descriptor.
 pub(crate) fn raise_file_limit() {
     use rustix::process::{Resource, getrlimit, setrlimit};
@@ -224,6 +229,6 @@ pub(crate) fn raise_file_limit() {
     }
 }
 
-const FAILURE: u8 = 1;
+pub(crate) const FAILURE: u8 = 1;
 pub(crate) const BAD_CONFIG: u8 = 2;
 const BAD_DATA_DIR: u8 = 3;

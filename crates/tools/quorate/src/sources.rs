@@ -3,7 +3,7 @@
 //! ensemble.
 
 use crate::serve::Arguments;
-use config::{Folder, Holds, Launcher, Loaded, START_SCRIPTS, Script, Sources};
+use config::{Config, Folder, Holds, Launcher, Loaded, START_SCRIPTS, Script, Sources};
 use std::io::ErrorKind;
 use std::path::{Component, Path, PathBuf};
 
@@ -12,7 +12,7 @@ pub(crate) fn load(arguments: &Arguments) -> Result<Loaded, String> {
     let config_dir = arguments.config_dir.as_deref();
     let mut sources = match arguments.positional.as_slice() {
         [] => flags(None, config_dir),
-        [file] => of_file_and(Path::new(file), config_dir)?,
+        [file] => of_file(Path::new(file), config_dir)?,
         several => {
             let several: Vec<&str> = several.iter().map(String::as_str).collect();
             flags(None, config_dir).positional(&several)
@@ -44,13 +44,14 @@ pub(crate) fn load(arguments: &Arguments) -> Result<Loaded, String> {
     finish(sources)
 }
 
-/// A `zoo.cfg` together with the flags that ZooKeeper's start script would add.
-pub(crate) fn of_file(file: &Path) -> Result<Sources, String> {
-    of_file_and(file, None)
+/// The configuration of the server with this `zoo.cfg`.
+pub(crate) fn config_of(file: &Path) -> Result<Config, String> {
+    Ok(finish(of_file(file, None)?)?.config)
 }
 
-/// Like [`of_file`], but uses `config_dir` instead of `ZOOCFGDIR`.
-pub(crate) fn of_file_and(file: &Path, config_dir: Option<&Path>) -> Result<Sources, String> {
+/// A `zoo.cfg` together with the flags that ZooKeeper's start script would add. `config_dir`
+/// overrides `ZOOCFGDIR`.
+pub(crate) fn of_file(file: &Path, config_dir: Option<&Path>) -> Result<Sources, String> {
     let name = file.to_string_lossy();
     let bytes = std::fs::read(file).map_err(|error| format!("{name}: {error}"))?;
     Ok(flags(Some(file), config_dir).file(&name, &bytes))

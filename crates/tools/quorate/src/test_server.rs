@@ -4,6 +4,7 @@
 //! It prints the members' addresses, then reads one command per line from stdin, and responds to
 //! each with one line. It exits when stdin is closed, so that no test leaves a server running.
 
+use crate::serve::conclude;
 use clap::Args;
 use quorate_client::Identity;
 use quorate_test::{Ensemble, Server};
@@ -45,13 +46,7 @@ enum Deployment {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> ExitCode {
-    match stage(arguments).and_then(|stage| serve(stage, io::stdin().lock(), io::stdout())) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("quorate: {error}");
-            ExitCode::FAILURE
-        }
-    }
+    conclude(stage(arguments).and_then(|stage| serve(stage, io::stdin().lock(), io::stdout())))
 }
 
 fn setting(text: &str) -> Result<(String, String), String> {

@@ -48,9 +48,7 @@ pub(crate) struct Arguments {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> ExitCode {
-    let Err(error) = arguments.serve() else { return ExitCode::SUCCESS };
-    crate::logging::say(&error.to_string());
-    ExitCode::FAILURE
+    crate::serve::conclude(arguments.serve())
 }
 
 impl Arguments {

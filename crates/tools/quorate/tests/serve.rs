@@ -16,6 +16,7 @@ mod site;
 mod web_console;
 
 use jute::{Encode, Reader};
+use rustix::process::{Pid, Signal, kill_process};
 use std::borrow::Cow;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
@@ -27,6 +28,8 @@ use wire::{Acls, ConnectRequest, CreateRequest, OpCode, PathWatchRequest, Reques
 struct Served {
     child: Child,
     port: u16,
+    /// The lines of the log that have been read so far.
+    startup: String,
     log: BufReader<std::process::ChildStderr>,
 }
 
@@ -40,6 +43,16 @@ fn run(arguments: &[&str]) -> Output {
     command(arguments).output().unwrap()
 }
 
+fn signal(child: &Child, signal: Signal) {
+    kill_process(Pid::from_child(child), signal).unwrap();
+}
+
+/// The client port, if the server has logged that it listens on all addresses.
+fn port_in(log: &str) -> Option<u16> {
+    let (_, rest) = log.split_once("binding to port /0.0.0.0:")?;
+    rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
+}
+
 impl Served {
     /// Starts a server and waits until it is serving.
     fn start(dir: &Path, more: &[&str]) -> Served {
@@ -49,24 +62,26 @@ impl Served {
     }
 
     fn spawn(command: &mut Command) -> Served {
-        let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
-        let mut log = BufReader::new(child.stderr.take().unwrap());
-        let mut port = 0;
-        let mut line = String::new();
-        while !line.contains("serving") {
-            line.clear();
-            assert_ne!(log.read_line(&mut line).unwrap(), 0, "it ended");
-            if let Some((_, address)) = line.split_once("binding to port /0.0.0.0:") {
-                let digits: String = address.chars().take_while(char::is_ascii_digit).collect();
-                port = digits.parse().unwrap();
-            }
-        }
-        Served { child, port, log }
+        Served::spawn_until(command, "serving")
     }
 
-    fn signal(&self, signal: rustix::process::Signal) {
-        rustix::process::kill_process(rustix::process::Pid::from_child(&self.child), signal)
-            .unwrap();
+    /// Starts a server and reads its log up to the line with `text`.
+    fn spawn_until(command: &mut Command, text: &str) -> Served {
+        let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
+        let mut log = BufReader::new(child.stderr.take().unwrap());
+        let mut startup = String::new();
+        while !startup.contains(text) {
+            assert_ne!(log.read_line(&mut startup).unwrap(), 0, "it ended: {startup}");
+        }
+        Served { child, port: port_in(&startup).unwrap_or(0), startup, log }
+    }
+
+    /// Stops the server with a signal. It must exit with 0. Returns the rest of its log.
+    fn stop(self, with: Signal) -> String {
+        signal(&self.child, with);
+        let (code, log) = self.end();
+        assert_eq!(code, Some(0), "{log}");
+        log
     }
 
     /// Waits for the server to exit. Returns its exit code and the rest of its log.
@@ -145,14 +160,14 @@ impl Client {
 
 #[test]
 fn sigterm_and_sigint_stop_the_server_gracefully() {
-    for signal in [rustix::process::Signal::TERM, rustix::process::Signal::INT] {
+    for with in [Signal::TERM, Signal::INT] {
         let dir = tempfile::tempdir().unwrap();
         let served = Served::start(dir.path(), &[]);
         let mut client = Client::open(served.port);
         for node in 0..100 {
             client.create(&format!("/n{node}"));
         }
-        served.signal(signal);
+        signal(&served.child, with);
         let mut answered = 0;
         while let Some(error) = client.error() {
             assert_eq!(error, 0);
@@ -164,8 +179,7 @@ fn sigterm_and_sigint_stop_the_server_gracefully() {
         let again = Served::start(dir.path(), &[]);
         let mut client = Client::open(again.port);
         assert!((0..answered).all(|node| client.exists(&format!("/n{node}"))));
-        again.signal(signal);
-        assert_eq!(again.end().0, Some(0));
+        again.stop(with);
     }
 }
 
@@ -189,7 +203,7 @@ fn a_kill_loses_nothing_that_was_acknowledged() {
             client.error().unwrap();
             acknowledged += 1;
         }
-        served.signal(rustix::process::Signal::KILL);
+        signal(&served.child, Signal::KILL);
         let _ = served.end();
     }
     assert_eq!(acknowledged, 150);
@@ -211,9 +225,7 @@ fn a_flood_of_connections_leaves_files_for_the_journal() {
         assert_eq!(client.error(), Some(0), "{node}");
     }
     drop(flood);
-    served.signal(rustix::process::Signal::TERM);
-    let (code, log) = served.end();
-    assert_eq!(code, Some(0));
+    let log = served.stop(Signal::TERM);
     assert!(log.contains("Too many connections max allowed is"), "{log}");
     assert!(!log.contains("ERROR"), "{log}");
 }
@@ -248,8 +260,7 @@ fn a_port_in_use_ends_with_1_and_an_unusable_directory_with_3() {
     let output = run(&["serve", "--port", "0", "--data-dir", dir.path().to_str().unwrap()]);
     assert_eq!(output.status.code(), Some(3));
     assert!(String::from_utf8(output.stderr).unwrap().contains("in use by another"));
-    served.signal(rustix::process::Signal::TERM);
-    assert_eq!(served.end().0, Some(0));
+    served.stop(Signal::TERM);
 }
 
 #[test]
@@ -277,9 +288,7 @@ fn logs_come_as_text_or_as_json_at_the_level_asked_for() {
     let mut client = Client::open(served.port);
     client.create("/a");
     assert_eq!(client.error(), Some(0));
-    served.signal(rustix::process::Signal::TERM);
-    let (code, log) = served.end();
-    assert_eq!(code, Some(0));
+    let log = served.stop(Signal::TERM);
     assert!(log.lines().all(|line| line.starts_with('{') && line.ends_with('}')), "{log}");
     assert!(log.contains("\"level\":\"DEBUG\"") && log.contains("session opened"), "{log}");
 }

@@ -6,7 +6,6 @@ use axum::Router;
 use config::{Admin, Certificates, Config, Encryption, HttpAccess, MetricsPort};
 use server::Handle;
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use web::{Access, OpenError, Port, Speaks, TokenError, Tokens, Web};
 
@@ -16,10 +15,6 @@ pub(crate) struct Site {
     /// `None` if no port is configured.
     web: Option<Web>,
     subject: Arc<Subject>,
-    /// The address of the admin server; `None` if it is off, or could not be opened.
-    pub admin: Option<SocketAddr>,
-    /// The addresses of the configured metrics ports: plaintext first, then TLS.
-    pub metrics: Vec<SocketAddr>,
 }
 
 /// Why the ports could not be opened.
@@ -66,17 +61,16 @@ impl Site {
     pub(crate) fn open(config: &Config, about: About) -> Result<Site, SiteError> {
         let Config { web: config, tls, .. } = config;
         let subject = Arc::new(Subject::new(about));
-        let mut site = Site { web: None, subject, admin: None, metrics: Vec::new() };
+        let mut site = Site { web: None, subject };
         if config.admin.is_none() && config.metrics.is_none() {
             return Ok(site);
         }
         let (web, access) = (Web::start()?, access(&config.access)?);
-        site.admin = config
-            .admin
-            .as_ref()
-            .and_then(|admin| site.open_admin(&web, admin, &tls.servers, &access));
+        if let Some(admin) = &config.admin {
+            site.open_admin(&web, admin, &tls.servers, &access);
+        }
         if let Some(metrics) = &config.metrics {
-            site.metrics = site.open_metrics(&web, metrics, &access)?;
+            site.open_metrics(&web, metrics, &access)?;
         }
         site.web = Some(web);
         Ok(site)
@@ -94,18 +88,12 @@ impl Site {
         }
     }
 
-    fn open_admin(
-        &self,
-        web: &Web,
-        config: &Admin,
-        certificates: &Certificates,
-        access: &Access,
-    ) -> Option<SocketAddr> {
+    fn open_admin(&self, web: &Web, config: &Admin, certificates: &Certificates, access: &Access) {
         let speaks = match speaks(config, certificates) {
             Ok(speaks) => speaks,
             Err(error) => {
                 tracing::warn!("the server runs without its admin server: ssl.quorum: {error}");
-                return None;
+                return;
             }
         };
         self.subject.presents(&speaks);
@@ -121,14 +109,12 @@ impl Site {
         match web.open(port, routes::admin(Arc::clone(&self.subject), config.clone())) {
             Ok(address) => {
                 tracing::info!(%address, command_url = config.command_url, "admin server started");
-                Some(address)
             }
             Err(error) => {
                 tracing::warn!(
                     "the server runs without its admin server: {error} (admin.serverAddress, \
                      admin.serverPort; admin.enableServer=false turns it off)"
                 );
-                None
             }
         }
     }
@@ -138,9 +124,8 @@ impl Site {
         web: &Web,
         config: &MetricsPort,
         access: &Access,
-    ) -> Result<Vec<SocketAddr>, SiteError> {
+    ) -> Result<(), SiteError> {
         let routes: Router = crate::admin::prometheus::routes(Arc::clone(&self.subject), config);
-        let mut addresses = Vec::new();
         for (port, speaks) in metrics_ports(config)? {
             self.subject.presents(&speaks);
             let port = Port {
@@ -154,9 +139,8 @@ impl Site {
             };
             let address = web.open(port, routes.clone())?;
             tracing::info!(%address, "metrics are at /metrics");
-            addresses.push(address);
         }
-        Ok(addresses)
+        Ok(())
     }
 }
 

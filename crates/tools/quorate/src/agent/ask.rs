@@ -6,7 +6,6 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use sorted::SortedMap;
 use std::io::{self, Write};
-use std::process::ExitCode;
 use std::time::Duration;
 use web::http::{Method, Request};
 
@@ -108,17 +107,7 @@ struct Census {
 
 type Failure = Box<dyn std::error::Error>;
 
-pub(super) fn run(command: &Command) -> ExitCode {
-    match print(command, &mut io::stdout().lock()) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("quorate: {error}");
-            ExitCode::FAILURE
-        }
-    }
-}
-
-fn print(command: &Command, out: &mut impl Write) -> Result<(), Failure> {
+pub(super) fn run(command: &Command, out: &mut impl Write) -> Result<(), Failure> {
     match command {
         Command::Members { wan: false, agent } => agent.list("/v1/agent/members", out, members),
         Command::Members { wan: true, agent } => {

@@ -1,6 +1,7 @@
 //! Combines Quorate's flags with Consul's flags, environment and files into an agent's options.
 
 use super::interfaces;
+use crate::serve::key_value;
 use agent::config::{Config, Host, Loaded, Secret, Sources, flag_takes_next_argument};
 use agent::{Keyring, Login, Options, Pool, Wide};
 use clap::{Args, Command};
@@ -78,11 +79,6 @@ pub(super) struct Flags {
     /// One command-line argument that belongs to Consul's flags, as wrapped by `with_consul_flags`.
     #[arg(long, hide = true, allow_hyphen_values = true)]
     consul_flag: Vec<OsString>,
-}
-
-fn key_value(text: &str) -> Result<(String, String), String> {
-    let (key, value) = text.split_once('=').ok_or("expected KEY=VALUE")?;
-    Ok((key.trim().to_owned(), value.trim().to_owned()))
 }
 
 /// Wraps each of Consul's flags in `--consul-flag=`, because clap would read a word with one dash

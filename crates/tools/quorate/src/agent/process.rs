@@ -1,10 +1,9 @@
 //! The process of a running agent: its log, its signals, and reloads.
 
 use super::flags::Flags;
-use super::{BAD_ARGUMENTS, FAILURE, fail};
 use crate::logging::{self, Format, Logging, Rotation};
 use crate::notify;
-use crate::serve::raise_file_limit;
+use crate::serve::{BAD_CONFIG, FAILURE, fail, raise_file_limit};
 use crate::signals::Signals;
 use agent::config::{Config, Sources};
 use agent::{Agent, Options, Wish};
@@ -68,7 +67,7 @@ pub(super) fn serve(flags: &Flags, log: &LogFlags) -> ExitCode {
     });
     let (sources, options) = match loaded {
         Ok(loaded) => loaded,
-        Err(text) => return fail(BAD_ARGUMENTS, &text),
+        Err(text) => return fail(BAD_CONFIG, &text),
     };
     let process = Process { flags, log, sources, config: options.config.clone() };
     let end = process.live(options).map_or_else(

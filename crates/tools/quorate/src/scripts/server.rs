@@ -77,7 +77,7 @@ impl Server {
     }
 
     fn load(&self) -> Result<Loaded, String> {
-        sources::finish(sources::of_file_and(&self.config, Some(&self.environment.config_dir))?)
+        sources::finish(sources::of_file(&self.config, Some(&self.environment.config_dir))?)
     }
 
     fn pid_file(&self) -> Result<PidFile, String> {

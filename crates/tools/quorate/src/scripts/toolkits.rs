@@ -2,7 +2,7 @@
 //! commands.
 
 use super::Called;
-use super::environment::Environment;
+use super::environment::{Environment, split_config_dir};
 use crate::own_binary;
 use std::fs;
 use std::io;
@@ -70,19 +70,13 @@ pub(super) fn snapshot(words: &[String]) -> Called {
 /// `zkCleanup.sh [--config DIR] [LOG_DIR [DATA_DIR]] -n COUNT`: removes old snapshots and logs from
 /// the given directories, or else from those in `zoo.cfg`.
 pub(super) fn cleanup(called: &Path, words: &[String]) -> Called {
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let (folder, words) = match words.as_slice() {
-        ["--config", folder, rest @ ..] => (Some(*folder), rest),
-        rest => (None, rest),
-    };
+    let (folder, words) = split_config_dir(words);
     let mut ours = Vec::new();
     let mut names_folders = false;
     let mut rest = words.iter();
     while let Some(word) = rest.next() {
-        match *word {
-            "-n" => ours.extend(
-                ["--keep".to_owned()].into_iter().chain(rest.next().map(|n| (*n).to_owned())),
-            ),
+        match word.as_str() {
+            "-n" => ours.extend(["--keep".to_owned()].into_iter().chain(rest.next().cloned())),
             other => {
                 names_folders |= !other.starts_with('-');
                 ours.push(other.to_owned());

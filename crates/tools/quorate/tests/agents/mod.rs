@@ -5,7 +5,7 @@ mod configuration;
 mod failures;
 
 use crate::command;
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use simple_dns::{CLASS, Name, Packet, Question, TYPE};
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -77,7 +77,7 @@ impl Agent {
     }
 
     fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(self.child.as_ref().unwrap()), signal).unwrap();
+        crate::signal(self.child.as_ref().unwrap(), signal);
     }
 
     /// Waits for the process to exit, and returns its exit code.

@@ -1,10 +1,11 @@
 //! Tests how a server reads real-world configuration: non-ASCII directory names, symbolic links,
 //! and the flags of ZooKeeper's start script.
 
+use crate::Served;
+use rustix::process::Signal;
 use std::fs;
-use std::io::{BufRead, BufReader};
-use std::path::{Path, PathBuf};
-use std::process::{Command, Output, Stdio};
+use std::path::PathBuf;
+use std::process::{Command, Output};
 
 /// A temporary directory with a `zoo.cfg`.
 struct Home(tempfile::TempDir);
@@ -36,16 +37,9 @@ impl Home {
 
     /// Starts the server, stops it once it is serving, and returns its output up to that point.
     fn serve(&self, command: &mut Command) -> String {
-        let mut child = command.stderr(Stdio::piped()).spawn().unwrap();
-        let mut log = BufReader::new(child.stderr.take().unwrap());
-        let mut text = String::new();
-        while !text.contains("serving") {
-            assert_ne!(log.read_line(&mut text).unwrap(), 0, "it ended: {text}");
-        }
-        let pid = rustix::process::Pid::from_child(&child);
-        rustix::process::kill_process(pid, rustix::process::Signal::TERM).unwrap();
-        std::io::copy(&mut log, &mut std::io::sink()).unwrap();
-        assert_eq!(child.wait().unwrap().code(), Some(0));
+        let served = Served::spawn(command);
+        let text = served.startup.clone();
+        served.stop(Signal::TERM);
         text
     }
 
@@ -61,12 +55,9 @@ impl Home {
     }
 
     fn has_database(&self, name: &str) -> bool {
-        is_filled(&self.path(name).join("version-2"))
+        fs::read_dir(self.path(name).join("version-2"))
+            .is_ok_and(|mut entries| entries.next().is_some())
     }
-}
-
-fn is_filled(dir: &Path) -> bool {
-    fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_some())
 }
 
 /// The name as written in the file, and the directory name that ZooKeeper decodes from it.

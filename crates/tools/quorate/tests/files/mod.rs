@@ -1,8 +1,8 @@
 //! Tests a server's log files. They are rotated when they are full, and reopened after an operator
 //! renames them. The server keeps running if the log directory cannot be created.
 
-use super::{Client, command};
-use rustix::process::{Pid, Signal, kill_process};
+use super::{Client, Served, command, port_in, signal};
+use rustix::process::Signal;
 use std::fs;
 use std::path::Path;
 use std::process::{Child, Stdio};
@@ -21,18 +21,13 @@ fn wait_for(path: &Path, text: &str) -> String {
     }
 }
 
-fn port_in(log: &str) -> u16 {
-    let (_, rest) = log.split_once("binding to port /0.0.0.0:").unwrap();
-    rest.split(|c: char| !c.is_ascii_digit()).next().unwrap().parse().unwrap()
-}
-
 fn start(dir: &Path, more: &[&str]) -> Child {
     let first = ["serve", "--port", "0", "--data-dir", dir.to_str().unwrap()];
     command(&[&first, more].concat()).stderr(Stdio::piped()).spawn().unwrap()
 }
 
 fn end(child: Child) -> String {
-    kill_process(Pid::from_child(&child), Signal::TERM).unwrap();
+    signal(&child, Signal::TERM);
     let output = child.wait_with_output().unwrap();
     assert_eq!(output.status.code(), Some(0));
     String::from_utf8(output.stderr).unwrap()
@@ -45,7 +40,7 @@ fn log_file_gets_all_lines_and_is_reopened_on_sighup() {
     let child = start(dir.path(), &["--log-file", path.to_str().unwrap()]);
     wait_for(&path, "serving");
     fs::rename(&path, &old).unwrap();
-    kill_process(Pid::from_child(&child), Signal::HUP).unwrap();
+    signal(&child, Signal::HUP);
     wait_for(&path, "reopened the log files");
     assert_eq!(end(child), "", "nothing is on stderr");
     assert!(fs::read_to_string(&path).unwrap().ends_with("Exiting normally\n"));
@@ -58,7 +53,7 @@ fn a_full_log_file_is_renamed_and_few_are_kept() {
     let path = dir.path().join("q.log");
     let limits = ["--log-level", "debug", "--log-size", "2K", "--log-keep", "2"];
     let child = start(dir.path(), &[&limits[..], &["--log-file", path.to_str().unwrap()]].concat());
-    let port = port_in(&wait_for(&path, "binding to port"));
+    let port = port_in(&wait_for(&path, "binding to port")).unwrap();
     (0..50).for_each(|_| drop(Client::open(port)));
     end(child);
     for name in ["q.log", "q.log.1", "q.log.2"] {
@@ -71,26 +66,11 @@ fn a_full_log_file_is_renamed_and_few_are_kept() {
 #[test]
 fn log_falls_back_to_stderr_without_its_directory() {
     let dir = tempfile::tempdir().unwrap();
-    let child = start(dir.path(), &["--log-file", "/dev/null/q.log"]);
-    let log = end_when_served(child);
+    let served = Served::start(dir.path(), &["--log-file", "/dev/null/q.log"]);
+    Client::open(served.port).create("/n");
+    let log = served.startup.clone() + &served.stop(Signal::TERM);
     assert!(log.contains("logging to stderr instead"), "{log}");
     assert!(log.contains("serving") && log.contains("Exiting normally"), "{log}");
-}
-
-/// Reads stderr until the server is serving. Then sends the server a request, stops it, and returns
-/// all its output.
-fn end_when_served(mut child: Child) -> String {
-    use std::io::{BufRead, BufReader, Read};
-    let mut stderr = BufReader::new(child.stderr.take().unwrap());
-    let mut log = String::new();
-    while !log.contains("serving") {
-        assert_ne!(stderr.read_line(&mut log).unwrap(), 0, "it ended: {log}");
-    }
-    Client::open(port_in(&log)).create("/n");
-    kill_process(Pid::from_child(&child), Signal::TERM).unwrap();
-    stderr.read_to_string(&mut log).unwrap();
-    assert_eq!(child.wait().unwrap().code(), Some(0));
-    log
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! Tests a server whose output is never read, and a server whose startup is slow. The service must
 //! keep running, and the process must exit on a signal.
 
-use super::{Client, Served, command};
+use super::{Client, Served, command, signal};
 use rustix::process::Signal;
 use std::fs::File;
-use std::io::{BufRead, Read};
+use std::io::Read;
 use std::net::TcpStream;
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -36,17 +36,17 @@ fn full_log_disk_does_not_stop_the_server() {
         std::thread::sleep(Duration::from_millis(10)); // poll: the server is starting
     }
     use_it(port, 0..10);
-    rustix::process::kill_process(rustix::process::Pid::from_child(&child), Signal::TERM).unwrap();
+    signal(&child, Signal::TERM);
     assert_eq!(child.wait().unwrap().code(), Some(0));
 }
 
 #[test]
 fn closed_log_pipe_does_not_stop_the_server() {
     let dir = tempfile::tempdir().unwrap();
-    let Served { mut child, port, log } = Served::start(dir.path(), &["--log-level", "debug"]);
+    let Served { mut child, port, log, .. } = Served::start(dir.path(), &["--log-level", "debug"]);
     drop(log);
     use_it(port, 0..10);
-    rustix::process::kill_process(rustix::process::Pid::from_child(&child), Signal::TERM).unwrap();
+    signal(&child, Signal::TERM);
     assert_eq!(child.wait().unwrap().code(), Some(0));
 }
 
@@ -58,9 +58,7 @@ fn unread_log_does_not_block_and_loses_no_lines() {
     let dir = tempfile::tempdir().unwrap();
     let served = Served::start(dir.path(), &["--log-level", "debug"]);
     use_it(served.port, 0..MANY);
-    served.signal(Signal::TERM);
-    let (code, log) = served.end();
-    assert_eq!(code, Some(0));
+    let log = served.stop(Signal::TERM);
     assert_eq!(log.matches("session opened").count(), MANY as usize);
     assert!(log.ends_with("Exiting normally\n"), "{log}");
 }
@@ -70,7 +68,7 @@ fn shutdown_does_not_wait_for_an_unread_log() {
     let dir = tempfile::tempdir().unwrap();
     let mut served = Served::start(dir.path(), &["--log-level", "debug"]);
     use_it(served.port, 0..MANY);
-    served.signal(Signal::TERM);
+    signal(&served.child, Signal::TERM);
     assert_eq!(served.child.wait().unwrap().code(), Some(0));
     let mut rest = String::new();
     served.log.read_to_string(&mut rest).unwrap();
@@ -89,16 +87,8 @@ fn a_signal_ends_a_start_that_waits_for_the_disk() {
         let member =
             ["--id", "1", "--server", "1=127.0.0.1:1:2", "--set", "standaloneEnabled=false"];
         let serve = ["serve", "--port", "0", "--data-dir", dir.path().to_str().unwrap()];
-        let mut child =
-            command(&[&serve[..], &member].concat()).stderr(Stdio::piped()).spawn().unwrap();
-        let mut log = std::io::BufReader::new(child.stderr.take().unwrap());
-        let mut text = String::new();
-        while !text.contains("binding to port") {
-            assert_ne!(log.read_line(&mut text).unwrap(), 0, "it ended: {text}");
-        }
-        rustix::process::kill_process(rustix::process::Pid::from_child(&child), signal).unwrap();
-        log.read_to_string(&mut text).unwrap();
-        assert_eq!(child.wait().unwrap().code(), Some(0), "{text}");
+        let mut command = command(&[&serve[..], &member].concat());
+        let text = Served::spawn_until(&mut command, "binding to port").stop(signal);
         assert!(text.contains("received a stop signal during startup"), "{text}");
     }
 }

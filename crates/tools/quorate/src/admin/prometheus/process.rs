@@ -10,35 +10,20 @@ pub(super) fn process_metrics() -> String {
     let limits = read("/proc/self/limits");
     let (open, _) = server::file_descriptors();
     let open = (open >= 0).then_some(open as f64);
-    let process_metrics = ProcessStats::parse(&stat, &read("/proc/self/status"), boot, &limits);
+    let stats = ProcessStats::parse(&stat, &read("/proc/self/status"), boot, &limits);
     [
-        ("process_cpu_seconds_total", "counter", "CPU time.", process_metrics.cpu_seconds),
+        ("process_cpu_seconds_total", "counter", "CPU time.", stats.cpu_seconds),
         (
             "process_start_time_seconds",
             "gauge",
             "Start time of the process, as Unix time.",
-            process_metrics.started,
+            stats.started,
         ),
         ("process_open_fds", "gauge", "Open file descriptors.", open),
-        (
-            "process_max_fds",
-            "gauge",
-            "Maximum number of open file descriptors.",
-            process_metrics.files_max,
-        ),
-        (
-            "process_virtual_memory_bytes",
-            "gauge",
-            "Virtual memory size.",
-            process_metrics.virtual_bytes,
-        ),
-        (
-            "process_resident_memory_bytes",
-            "gauge",
-            "Resident memory size.",
-            process_metrics.resident_bytes,
-        ),
-        ("process_threads", "gauge", "Threads.", process_metrics.threads),
+        ("process_max_fds", "gauge", "Maximum number of open file descriptors.", stats.files_max),
+        ("process_virtual_memory_bytes", "gauge", "Virtual memory size.", stats.virtual_bytes),
+        ("process_resident_memory_bytes", "gauge", "Resident memory size.", stats.resident_bytes),
+        ("process_threads", "gauge", "Threads.", stats.threads),
     ]
     .into_iter()
     .filter_map(|(name, kind, help, value)| {
