@@ -214,10 +214,10 @@ impl Host {
         self.ask(within, look).await;
     }
 
-    /// How many messages were received from other agents, and how many of them no key could
-    /// decrypt.
-    pub(crate) fn message_counts(&self) -> (u64, u64) {
-        (self.0.messages.load(Ordering::Relaxed), self.0.foreign.load(Ordering::Relaxed))
+    /// The counts of messages received so far.
+    pub(crate) fn message_counts(&self) -> MessageCounts {
+        let count = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
+        MessageCounts { messages: count(&self.0.messages), foreign: count(&self.0.foreign) }
     }
 
     /// The current time on the state machine's clock.
@@ -433,6 +433,15 @@ impl Host {
             asked.answer(&bytes, &self.0.keys).await;
         }
     }
+}
+
+/// Counts of the messages received from other agents.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct MessageCounts {
+    /// All messages.
+    pub(crate) messages: u64,
+    /// The messages that no key could decrypt.
+    pub(crate) foreign: u64,
 }
 
 impl Shared {

@@ -1,7 +1,7 @@
 //! The metrics of an agent, in Prometheus format and in Consul's format.
 
 use crate::clock::{go_date, wall_time};
-use crate::host::Host;
+use crate::host::{Host, MessageCounts};
 use serde_json::{Value, json};
 use std::fmt::Write;
 use swim::State;
@@ -10,7 +10,7 @@ use swim::State;
 struct Metric(&'static str, &'static str, bool, u64);
 
 fn figures(host: &Host) -> [Metric; 11] {
-    let (messages, foreign) = host.message_counts();
+    let MessageCounts { messages, foreign } = host.message_counts();
     let (counters, local, [alive, suspect, dead, left]) = host.with_members(|swim| {
         let mut states = [0; 4];
         for seen in swim.members() {

@@ -153,19 +153,27 @@ fn session_timeouts_follow_the_tick_and_must_not_cross() {
     assert_eq!((derived.timeout_min, derived.timeout_max), (seconds(1), seconds(10)));
     let long = config("tickTime=2147483647\n").sessions;
     assert_eq!(long.timeout_max, Duration::from_millis(2_147_483_647));
-    let crossed = [
+    check(
         "maxSessionTimeout=100",
-        "minSessionTimeout=60001",
-        "minSessionTimeout=7000\nmaxSessionTimeout=6999",
-    ];
-    expect![[r#"
+        expect![[r#"
         refused
         zoo.cfg line 3: maxSessionTimeout=100: less than minSessionTimeout, which is 6000 milliseconds (allowed: 6000 or more)
+    "#]],
+    );
+    check(
+        "minSessionTimeout=60001",
+        expect![[r#"
         refused
         zoo.cfg line 3: minSessionTimeout=60001: greater than maxSessionTimeout, which is 60000 milliseconds (allowed: 60000 or less)
+    "#]],
+    );
+    check(
+        "minSessionTimeout=7000\nmaxSessionTimeout=6999",
+        expect![[r#"
         refused
         zoo.cfg line 4: maxSessionTimeout=6999: less than minSessionTimeout, which is 7000 milliseconds (allowed: 7000 or more)
-    "#]].assert_eq(&crossed.map(|lines| outcome(load_lines(lines))).concat());
+    "#]],
+    );
 }
 
 #[test]
@@ -234,26 +242,43 @@ fn words_are_a_list_or_all() {
 
 #[test]
 fn schemes_that_cannot_be_enforced_are_refused() {
-    let cases = [
+    check(
         "enforce.auth.enabled=true",
+        expect![[r#"
+            refused
+            zoo.cfg line 3: enforce.auth.enabled=true: enforce.auth.schemes is not set (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
+        "#]],
+    );
+    check(
         "enforce.auth.enabled=true\nenforce.auth.schemes= ,",
+        expect![[r#"
+            refused
+            zoo.cfg line 4: enforce.auth.schemes=,: no scheme is named (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
+        "#]],
+    );
+    check(
         "enforce.auth.enabled=true\nenforce.auth.schemes=digest,sasl,x509,foo",
+        expect![[r#"
+            refused
+            zoo.cfg line 4: enforce.auth.schemes=digest,sasl,x509,foo: unknown scheme "foo" (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
+            zoo.cfg line 4: enforce.auth.schemes=digest,sasl,x509,foo: authProvider.* does not name the scheme sasl (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
+            zoo.cfg line 4: enforce.auth.schemes=digest,sasl,x509,foo: clients cannot connect with TLS (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
+        "#]],
+    );
+    check(
         "enforce.auth.enabled=true\nenforce.auth.schemes=digest\n\
          DigestAuthenticationProvider.enabled=false",
-    ];
-    expect![[r#"
-        refused
-        zoo.cfg line 3: enforce.auth.enabled=true: enforce.auth.schemes is not set (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
-        refused
-        zoo.cfg line 4: enforce.auth.schemes=,: no scheme is named (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
-        refused
-        zoo.cfg line 4: enforce.auth.schemes=digest,sasl,x509,foo: unknown scheme "foo" (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
-        zoo.cfg line 4: enforce.auth.schemes=digest,sasl,x509,foo: authProvider.* does not name the scheme sasl (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
-        zoo.cfg line 4: enforce.auth.schemes=digest,sasl,x509,foo: clients cannot connect with TLS (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
-        refused
-        zoo.cfg line 4: enforce.auth.schemes=digest: DigestAuthenticationProvider.enabled is false (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
-    "#]].assert_eq(&cases.map(|lines| outcome(load_lines(lines))).concat());
-    assert_eq!(outcome(load_lines("enforce.auth.schemes=sasl")), "accepted\n");
+        expect![[r#"
+            refused
+            zoo.cfg line 4: enforce.auth.schemes=digest: DigestAuthenticationProvider.enabled is false (allowed: enforce.auth.schemes with some of digest, ip, sasl, x509)
+        "#]],
+    );
+    check(
+        "enforce.auth.schemes=sasl",
+        expect![[r#"
+        accepted
+    "#]],
+    );
     let auth = config("enforce.auth.enabled=true\nenforce.auth.schemes=digest, ip").auth;
     let schemes = BTreeSet::from(["digest".to_owned(), "ip".to_owned()]);
     assert_eq!(auth.required_schemes, Some(schemes));

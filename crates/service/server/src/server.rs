@@ -323,7 +323,7 @@ where
     let Found { tree, slots, restored, start, took } = found;
     let hub = Arc::new(Hub::new(tree));
     let snapshots = if settings.keeps_nothing() {
-        Snapshots::default()
+        Snapshots::none()
     } else {
         Snapshots::new(disk.clone(), dirs.snapshots(), settings.snapshot())
     };

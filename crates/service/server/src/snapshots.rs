@@ -20,8 +20,7 @@ use storage::Disk;
 /// Takes one snapshot of the hub's tree. Returns its zxid or, on failure, its zxid and the reason.
 type Take = dyn Fn(&Hub) -> Result<Zxid, (Zxid, String)> + Send + Sync;
 
-/// Takes snapshots on some disk, one at a time. The default writes no snapshots.
-#[derive(Default)]
+/// Takes snapshots on some disk, one at a time.
 pub(crate) struct Snapshots {
     /// The function that writes a snapshot. It is `None` on an observer that keeps no state on
     /// disk; such a member continues as if the snapshot had been taken.
@@ -38,7 +37,12 @@ impl Snapshots {
         D: Disk + Send + Sync + 'static,
     {
         let take = Arc::new(move |hub: &Hub| take(hub, &disk, &dir, options));
-        Snapshots { take: Some(take), ..Snapshots::default() }
+        Snapshots { take: Some(take), ended: Mutex::default(), one_ended: Condvar::new() }
+    }
+
+    /// Writes no snapshots.
+    pub(crate) fn none() -> Snapshots {
+        Snapshots { take: None, ended: Mutex::default(), one_ended: Condvar::new() }
     }
 
     /// Starts a snapshot that the member has requested. When it finishes, the member gets

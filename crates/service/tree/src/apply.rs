@@ -51,10 +51,20 @@ impl Tree {
         on_change: &mut impl FnMut(Change<'_>),
     ) -> Applied {
         let foreseen = &mut foreseen;
-        let results = if let Txn::Multi(multi) = &record.txn {
-            Results::Multi(self.multi(&record.header, multi, foreseen, on_change))
-        } else {
-            Results::One(self.one(&record.header, &record.txn, foreseen, on_change))
+        let results = match &record.txn {
+            Txn::Multi(multi) => {
+                Results::Multi(self.multi(&record.header, multi, foreseen, on_change))
+            }
+            Txn::Create(_)
+            | Txn::Delete { .. }
+            | Txn::SetData { .. }
+            | Txn::SetAcl { .. }
+            | Txn::Check { .. }
+            | Txn::CreateSession { .. }
+            | Txn::CloseSession { .. }
+            | Txn::Error(_) => {
+                Results::One(self.one(&record.header, &record.txn, foreseen, on_change))
+            }
         };
         let zxid = Zxid(record.header.zxid);
         self.last_zxid = self.last_zxid.max(zxid);

@@ -112,6 +112,7 @@ impl Ensemble {
     pub fn check_trees(&self, n: usize, others: impl IntoIterator<Item = usize>) -> Result<()> {
         let read = |n: usize| -> Result<tree::Tree> {
             let mut tree = load::read_synced_tree(self.address(n))?;
+            // `/zookeeper/config` differs per member, because each writes it itself when it starts.
             tree.remove(load::OWN_NODE).context("no configuration")?;
             Ok(tree)
         };

@@ -2,6 +2,7 @@
 
 use base::Zxid;
 use sim::ledger::Ledger;
+use sim_kit::checker::Violation;
 
 /// The logged bytes of a transaction that opens a session.
 fn record(zxid: i64, session: i64) -> Vec<u8> {
@@ -11,31 +12,50 @@ fn record(zxid: i64, session: i64) -> Vec<u8> {
     out
 }
 
-fn ledger(entries: &[(i64, i64)]) -> Ledger {
+/// A log entry that opens a session.
+#[derive(Clone, Copy)]
+struct Entry {
+    zxid: i64,
+    /// The zxid of the previous entry in the member's log.
+    after: i64,
+    session: i64,
+}
+
+const FIRST: Entry = Entry { zxid: 1, after: 0, session: 1 };
+const SECOND: Entry = Entry { zxid: 2, after: 1, session: 2 };
+
+/// Logs an entry, and returns whether it is new to the ledger.
+fn append(ledger: &mut Ledger, Entry { zxid, after, session }: Entry) -> Result<bool, Violation> {
+    let term = 0; // only Raft has terms
+    Ok(ledger.append(term, after, Zxid(zxid), &record(zxid, session))?.is_some())
+}
+
+fn ledger(entries: &[Entry]) -> Ledger {
     let mut ledger = Ledger::default();
-    for (before, at) in entries {
-        ledger.append(0, *before, Zxid(*at), &record(*at, *at)).unwrap();
+    for entry in entries {
+        append(&mut ledger, *entry).unwrap();
     }
     ledger
 }
 
-fn rule<T: std::fmt::Debug>(result: Result<T, sim_kit::checker::Violation>) -> &'static str {
+fn rule<T: std::fmt::Debug>(result: Result<T, Violation>) -> &'static str {
     result.unwrap_err().rule
 }
 
 #[test]
 fn a_zxid_names_one_transaction_with_one_predecessor() {
-    let mut ledger = ledger(&[(0, 1), (1, 2)]);
-    assert!(ledger.append(0, 1, Zxid(2), &record(2, 2)).unwrap().is_none());
-    assert_eq!(rule(ledger.append(0, 1, Zxid(2), &record(2, 3))), "order.conflict");
-    assert_eq!(rule(ledger.append(0, 0, Zxid(2), &record(2, 2))), "order.conflict");
-    assert_eq!(rule(ledger.append(0, 4, Zxid(3), &record(3, 3))), "order.back");
+    let mut ledger = ledger(&[FIRST, SECOND]);
+    assert!(!append(&mut ledger, SECOND).unwrap());
+    assert_eq!(rule(append(&mut ledger, Entry { session: 3, ..SECOND })), "order.conflict");
+    assert_eq!(rule(append(&mut ledger, Entry { after: 0, ..SECOND })), "order.conflict");
+    assert_eq!(rule(append(&mut ledger, Entry { zxid: 3, after: 4, session: 3 })), "order.back");
 }
 
 #[test]
 fn members_apply_one_order_and_a_leader_has_all_of_it() {
     let second = 2 << 32;
-    let mut ledger = ledger(&[(0, 1), (1, 2), (1, second + 1)]);
+    let rival = Entry { zxid: second + 1, after: FIRST.zxid, session: second + 1 };
+    let mut ledger = ledger(&[FIRST, SECOND, rival]);
     ledger.decide(2).unwrap();
     ledger.decide(1).unwrap();
     assert_eq!(rule(ledger.clone().decide(second + 1)), "order.agreement");

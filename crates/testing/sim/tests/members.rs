@@ -16,7 +16,10 @@ fn over_test_engine(engine: OtherEngine, seed: u64) -> Options {
         ensemble.engine = sim::Engine::Other(engine);
         // The first voter assigns all positions, so it must be healed.
         (ensemble.reconfig, ensemble.core_only) = (false, false);
-        ensemble.observers_forget &= engine.store == Store::TxnLog;
+        if engine.store == Store::Journal {
+            // Only an observer that uses ZooKeeper's transaction log can run without a disk.
+            ensemble.observers_forget = false;
+        }
         ensemble.joiners.clear();
         // The engines also cannot recover from disk errors.
         let beyond = [Fault::Reconfigure, Fault::SyncError, Fault::WriteError, Fault::DiskFull];

@@ -8,6 +8,7 @@ use std::cell::RefCell;
 use std::fmt::Write as _;
 use std::path::Path;
 use std::rc::Rc;
+use std::time::Duration;
 
 /// Selects a datagram by its sender, its receiver and its content.
 type Lost = fn(usize, usize, &Message) -> bool;
@@ -30,22 +31,37 @@ fn record(cluster: &mut Cluster, matches: Lost) -> Rc<RefCell<String>> {
     text
 }
 
+/// One member sends messages, and the network may lose a datagram.
+struct Scenario {
+    lost: Lost,
+    /// The index of the member that sends.
+    sender: usize,
+    messages: usize,
+    /// How long the ring runs afterwards.
+    duration: Duration,
+}
+
 fn play(command: &str) -> String {
     let mut cluster = Cluster::together(3);
-    let (lost, (sender, count), time): (Lost, _, _) = match command {
-        "a rotation" => (|_, _, _| false, (1, 2), ms(1)),
-        "a lost message" => {
-            (|_, to, it| to == 2 && matches!(it, Message::Packet(_)), (0, 1), ms(1))
-        }
-        "a lost token" => {
-            let time = cluster.timing.retransmit + ms(2);
-            (|from, _, it| from == 1 && matches!(it, Message::Token(_)), (0, 1), time)
-        }
+    let scenario = match command {
+        "a rotation" => Scenario { lost: |_, _, _| false, sender: 1, messages: 2, duration: ms(1) },
+        "a lost message" => Scenario {
+            lost: |_, to, message| to == 2 && matches!(message, Message::Packet(_)),
+            sender: 0,
+            messages: 1,
+            duration: ms(1),
+        },
+        "a lost token" => Scenario {
+            lost: |from, _, message| from == 1 && matches!(message, Message::Token(_)),
+            sender: 0,
+            messages: 1,
+            duration: cluster.timing.retransmit + ms(2),
+        },
         _ => panic!("not a command: {command}"),
     };
-    let text = record(&mut cluster, lost);
-    cluster.send(sender, count, 0);
-    cluster.run(time);
+    let text = record(&mut cluster, scenario.lost);
+    cluster.send(scenario.sender, scenario.messages, 0);
+    cluster.run(scenario.duration);
     cluster.filter = None;
     text.take()
 }

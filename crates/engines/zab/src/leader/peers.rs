@@ -105,6 +105,9 @@ pub(crate) fn accept(learners: &mut Learners, link: LinkId, now: Time, out: &mut
 }
 
 /// The connections that have been silent for too long, each with the duration of its silence.
+///
+/// An observer master uses this function too. Its observers skip the stages `Registered` and
+/// `Installed`, so none of them is exempt, and `syncLimit` applies once they are `Active`.
 pub(crate) fn silent(core: &Core, learners: &Learners, now: Time) -> Vec<(LinkId, Duration)> {
     let overdue = |(link, learner): (&LinkId, &Learner)| {
         let joined = learner.stage >= Stage::Installed;

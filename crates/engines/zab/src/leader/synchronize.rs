@@ -39,7 +39,8 @@ impl Leading {
             learner.stage = Stage::ReadingLog(p);
             return out.push(Output::ReadLog { link, from: p });
         }
-        learner.send_difference(core, (link, self.epoch), (p, plan), &[], (last, decided), out);
+        let difference = Difference { p, plan, log: &[], last, decided };
+        learner.send_difference(core, link, self.epoch, difference, out);
     }
 
     /// Whether a learner joined as an observer although the latest configuration makes it a voter.
@@ -86,14 +87,15 @@ impl Leading {
     ) {
         let Some(learner) = self.learners.get_mut(&link) else { return };
         let Stage::ReadingLog(p) = learner.stage else { return };
-        let decided = decided(core, self.phase);
-        let (plan, log) = choose_with_log(core, p, log, decided);
+        let (last, decided) = decided(core, self.phase);
+        let (plan, log) = choose_with_log(core, p, log, (last, decided));
         let is_throttled = self.is_throttled(core, link, plan);
         let Some(learner) = self.learners.get_mut(&link) else { return };
         if is_throttled {
             learner.stage = Stage::Promised(p);
         } else {
-            learner.send_difference(core, (link, self.epoch), (p, plan), log, decided, out);
+            let difference = Difference { p, plan, log, last, decided };
+            learner.send_difference(core, link, self.epoch, difference, out);
         }
     }
 
@@ -218,18 +220,31 @@ pub(crate) fn choose_with_log<'l>(
     (choose(p, None, places.iter().copied(), last), log)
 }
 
+/// The part of the history that a learner lacks, and how to send it.
+#[derive(Clone, Copy)]
+pub(crate) struct Difference<'l> {
+    /// The zxid at which the learner's history ends.
+    pub(crate) p: Zxid,
+    pub(crate) plan: Plan,
+    /// The entries before those in memory, if the plan uses them.
+    pub(crate) log: &'l [(Zxid, Item)],
+    /// The zxid up to which the history is sent as committed.
+    pub(crate) last: Zxid,
+    /// The number of entries in memory up to `last`.
+    pub(crate) decided: usize,
+}
+
 impl Learner {
-    /// Sends the packets of this plan, up to NEWLEADER for `epoch`, to a learner whose history ends
-    /// at `p`. `log` holds the entries before those in memory, if the plan uses them.
+    /// Sends the packets of the difference's plan, up to NEWLEADER for `epoch`.
     pub(crate) fn send_difference(
         &mut self,
         core: &Core,
-        (link, epoch): (LinkId, i64),
-        (p, plan): (Zxid, Plan),
-        log: &[(Zxid, Item)],
-        (last, decided): (Zxid, usize),
+        link: LinkId,
+        epoch: i64,
+        difference: Difference<'_>,
         out: &mut Vec<Output>,
     ) {
+        let Difference { p, plan, log, last, decided } = difference;
         let mut frame = Vec::new();
         let from = match plan {
             Plan::Diff { upto, from } => {

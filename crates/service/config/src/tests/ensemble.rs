@@ -72,25 +72,41 @@ fn standalone_enabled_decides_about_a_single_participant() {
     assert_eq!(alone.config.ensemble, None);
     let ensemble = ensemble(&format!("{one}standaloneEnabled=false"));
     assert!(!ensemble.rules.standalone);
-    let cases = [
+    check(
         &format!("{one}server.2=b:2888:3888:observer"),
-        "initLimit=1\nsyncLimit=1\nstandaloneEnabled=false\nserver.2=b:2888:3888:observer\nserver.1=a:1:2:observer",
-        "standaloneEnabled=false",
-        "initLimit=1\nsyncLimit=1\nserver.1=a:1:2\nserver.2=b:1:2",
-        &format!("{THREE}server.4=d:1:2"),
-    ];
-    expect![[r#"
+        expect![[r#"
         refused
         zoo.cfg line 5: server.1=a:2888:3888: an ensemble with observers needs more than one participant (allowed: two participants or more, or standaloneEnabled=false with one)
-        refused
-        zoo.cfg line 6: server.2=b:2888:3888:observer: there are no participants (allowed: at least one participant)
+    "#]],
+    );
+    check(
+        "initLimit=1\nsyncLimit=1\nstandaloneEnabled=false\nserver.2=b:2888:3888:observer\nserver.1=a:1:2:observer",
+        expect![[r#"
+            refused
+            zoo.cfg line 6: server.2=b:2888:3888:observer: there are no participants (allowed: at least one participant)
+        "#]],
+    );
+    check(
+        "standaloneEnabled=false",
+        expect![[r#"
         refused
         zoo.cfg line 3: standaloneEnabled=false: there is no server.N, and a quorum needs one (allowed: true, or server.N)
+    "#]],
+    );
+    check(
+        "initLimit=1\nsyncLimit=1\nserver.1=a:1:2\nserver.2=b:1:2",
+        expect![[r#"
         accepted
         zoo.cfg line 5: 2 participants cannot tolerate a failure: at least 3 are needed
+    "#]],
+    );
+    check(
+        &format!("{THREE}server.4=d:1:2"),
+        expect![[r#"
         accepted
         zoo.cfg line 5: 4 participants tolerate no more failures than 3
-    "#]].assert_eq(&cases.map(|lines: &str| outcome(load(lines))).concat());
+    "#]],
+    );
 }
 
 #[test]
@@ -125,19 +141,27 @@ fn groups_hold_every_participant_once() {
     let groups = "group.1=1:2\ngroup.2=3\nweight.3=0\n";
     let ensemble = ensemble(&format!("{THREE}{groups}"));
     assert!(ensemble.committed.has_groups() && ensemble.committed.weight(3) == 0);
-    let cases = [
+    check(
         &format!("{THREE}group.1=1:2"),
-        &format!("{THREE}group.1=1:2:3\ngroup.2=3"),
-        &format!("{THREE}group.1=1:2:3:4"),
-    ];
-    expect![[r#"
+        expect![[r#"
         refused
         zoo.cfg line 7: server.3=c:2888:3888: the server is a participant but is not in any group (allowed: every participant in a group, or no groups)
+    "#]],
+    );
+    check(
+        &format!("{THREE}group.1=1:2:3\ngroup.2=3"),
+        expect![[r#"
         refused
         zoo.cfg line 9: group.2=3: server 3 is already in another group (allowed: group.G=N:N:..., each server in one group)
+    "#]],
+    );
+    check(
+        &format!("{THREE}group.1=1:2:3:4"),
+        expect![[r#"
         refused
         zoo.cfg line 8: group.1=1:2:3:4: server 4 is not a participant and has no weight (allowed: group.G=N:N:..., each server in one group)
-    "#]].assert_eq(&cases.map(|lines| outcome(load(lines))).concat());
+    "#]],
+    );
 }
 
 #[test]
@@ -321,34 +345,65 @@ fn dynamic_files_hold_the_servers() {
             zoo.cfg line 8: quorate.paxos.writeQuorum: there are 3 voters, so all of them must accept each write
         "#]],
     );
-    let broken = [("/d/myid", "1"), (file, servers), ("zoo.cfg.dynamic.next", "server.1=a")];
-    let outcomes = [
-        load_with(lines, &[("/d/myid", "1")]),
-        load_with(&format!("{lines}server.1=a:1:2\ngroup.1=1\n"), &one(servers)),
-        load_with(lines, &one("server.1=a:1:2\nversion=5\nclientPort=7")),
-        load_with(lines, &one("# nothing")),
-        load_with(lines, &one("server.1=a\nserver.2=b:1:2\nbad=\\u1")),
-        load_with(lines, &one("server.1=a:1:2;7\nserver.2=b:1:2\nserver.3=c:1:2")),
-        load_with(lines, &broken),
-    ];
-    expect![[r#"
+    check_with(
+        lines,
+        &[("/d/myid", "1")],
+        expect![[r#"
         refused
         zoo.cfg line 6: dynamicConfigFile=/c/zoo.cfg.dynamic.10000000a: no such file (allowed: a file with server.N)
+    "#]],
+    );
+    check_with(
+        &format!("{lines}server.1=a:1:2\ngroup.1=1\n"),
+        &one(servers),
+        expect![[r#"
         refused
         zoo.cfg line 7: server.1=a:1:2: dynamicConfigFile is set (allowed: server.1 in the file that dynamicConfigFile names)
         zoo.cfg line 8: group.1=1: dynamicConfigFile is set (allowed: group.1 in the file that dynamicConfigFile names)
+    "#]],
+    );
+    check_with(
+        lines,
+        &one("server.1=a:1:2\nversion=5\nclientPort=7"),
+        expect![[r#"
         refused
         /c/zoo.cfg.dynamic.10000000a line 2: version=5: the version belongs in the file name (allowed: server.N, group.G and weight.N)
         /c/zoo.cfg.dynamic.10000000a line 3: clientPort=7: not allowed in a dynamic configuration file (allowed: server.N, group.G and weight.N)
+    "#]],
+    );
+    check_with(
+        lines,
+        &one("# nothing"),
+        expect![[r#"
         refused
         zoo.cfg line 6: dynamicConfigFile=/c/zoo.cfg.dynamic.10000000a: the file names no servers (allowed: a file with server.N)
+    "#]],
+    );
+    check_with(
+        lines,
+        &one("server.1=a\nserver.2=b:1:2\nbad=\\u1"),
+        expect![[r#"
         refused
         /c/zoo.cfg.dynamic.10000000a line 3: malformed \uXXXX escape (allowed: \u with 4 hex digits, or \\ for a backslash)
+    "#]],
+    );
+    check_with(
+        lines,
+        &one("server.1=a:1:2;7\nserver.2=b:1:2\nserver.3=c:1:2"),
+        expect![[r#"
         refused
         /c/zoo.cfg.dynamic.10000000a line 1: server.1=a:1:2;7: clientPort says 0.0.0.0:2181 (allowed: the same client address in both, or in one of them only)
+    "#]],
+    );
+    let broken = [("/d/myid", "1"), (file, servers), ("zoo.cfg.dynamic.next", "server.1=a")];
+    check_with(
+        lines,
+        &broken,
+        expect![[r#"
         refused
         zoo.cfg.dynamic.next line 1: server.1=a: "a" is not host:port:port[:role][;[host:]port[;[host:]port]] (allowed: server.N=host:port:port[:role][;[host:]port])
-    "#]].assert_eq(&outcomes.map(outcome).concat());
+    "#]],
+    );
 }
 
 #[test]
@@ -368,43 +423,72 @@ fn invalid_peer_settings_are_refused() {
     );
 }
 
-/// The outcome for server 1 of three. `more` begins in line 8.
-fn member_outcome(more: &str) -> String {
+/// Checks the outcome for server 1 of three. `more` begins in line 8.
+fn check_member(more: &str, expected: Expect) {
     let lines = "initLimit=10\nsyncLimit=5\nserver.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\n";
     let text = complete(&format!("{lines}{more}"));
-    outcome(Sources::new().file("zoo.cfg", text.as_bytes()).my_id(1).config())
+    let result = Sources::new().file("zoo.cfg", text.as_bytes()).my_id(1).config();
+    expected.assert_eq(&outcome(result));
 }
 
 #[test]
 fn settings_unsupported_by_the_engine_are_reported() {
-    let cases = [
+    check_member(
         "engine=raft\nquorate.cluster=blue",
-        "engine=raft\ngroup.1=1:2:3",
-        "engine=raft\nobserverMasterPort=2191\nforceSync=no",
-        "quorate.cluster=blue",
-        "engine=paxos\nquorate.paxos.writeQuorum=3\nquorate.paxos.priority=7",
-        "engine=raft\nquorate.paxos.writeQuorum=3\nquorate.paxos.priority=7",
-        "engine=paxos\nquorate.paxos.writeQuorum=0",
-        "engine=paxos\nquorate.paxos.writeQuorum=4",
-    ];
-    expect![[r#"
+        expect![[r#"
         accepted
+    "#]],
+    );
+    check_member(
+        "engine=raft\ngroup.1=1:2:3",
+        expect![[r#"
         refused
         zoo.cfg line 8: engine=raft: Raft uses majority quorums, but groups are configured (allowed: zab, or no group.G and weight.N)
+    "#]],
+    );
+    check_member(
+        "engine=raft\nobserverMasterPort=2191\nforceSync=no",
+        expect![[r#"
         accepted
         zoo.cfg line 9: observerMasterPort: has no effect: with Raft observers replicate from the leader
         zoo.cfg line 10: forceSync: has no effect: Raft has its own journal, in segments of 64 MiB, and always syncs it
+    "#]],
+    );
+    check_member(
+        "quorate.cluster=blue",
+        expect![[r#"
         accepted
         zoo.cfg line 8: quorate.cluster: has no effect: engine is zab
+    "#]],
+    );
+    check_member(
+        "engine=paxos\nquorate.paxos.writeQuorum=3\nquorate.paxos.priority=7",
+        expect![[r#"
         accepted
+    "#]],
+    );
+    check_member(
+        "engine=raft\nquorate.paxos.writeQuorum=3\nquorate.paxos.priority=7",
+        expect![[r#"
         accepted
         zoo.cfg line 9: quorate.paxos.writeQuorum: has no effect: engine is raft
         zoo.cfg line 10: quorate.paxos.priority: has no effect: engine is raft
+    "#]],
+    );
+    check_member(
+        "engine=paxos\nquorate.paxos.writeQuorum=0",
+        expect![[r#"
         refused
         zoo.cfg line 9: quorate.paxos.writeQuorum=0: out of range (allowed: 1 to 2147483647)
+    "#]],
+    );
+    check_member(
+        "engine=paxos\nquorate.paxos.writeQuorum=4",
+        expect![[r#"
         refused
         zoo.cfg line 9: quorate.paxos.writeQuorum=4: there are 3 voters (allowed: 1 to 3)
-    "#]].assert_eq(&cases.map(member_outcome).concat());
+    "#]],
+    );
     check(
         "engine=raft",
         expect![[r#"
@@ -423,34 +507,63 @@ fn settings_unsupported_by_the_engine_are_reported() {
 
 #[test]
 fn udp_needs_a_valid_group_and_keys_if_peers_use_tls() {
-    let load =
-        |more: &str| member_outcome(&format!("engine=totem\nquorate.totem.transport={more}"));
+    let check_transport = |more: &str, expected| {
+        check_member(&format!("engine=totem\nquorate.totem.transport={more}"), expected);
+    };
     let tls =
         "udp\nsslQuorum=true\nssl.quorum.keyStore.location=/k\nssl.quorum.trustStore.location=/t";
-    let outcomes = [
+    check_transport(
         "UDP\nquorate.totem.group=[ff15::1]:2889 ",
-        "udp\nquorate.totem.group=239.192.0.1",
-        "udp\nquorate.totem.group=239.192.0.1:1",
-        "udp\nquorate.totem.group=[::1]:2889",
-        "udp\nquorate.totem.interface=eth0",
-        "tcp\nquorate.totem.keyFile=/keys",
-        tls,
-        &format!("{tls}\nquorate.totem.keyFile=/keys"),
-    ];
-    expect![[r#"
+        expect![[r#"
         accepted
+    "#]],
+    );
+    check_transport(
+        "udp\nquorate.totem.group=239.192.0.1",
+        expect![[r#"
         refused
         zoo.cfg line 10: quorate.totem.group=239.192.0.1: not an address with a port (allowed: a multicast or broadcast address with its own port, such as 239.192.0.1:2889)
+    "#]],
+    );
+    check_transport(
+        "udp\nquorate.totem.group=239.192.0.1:1",
+        expect![[r#"
         refused
         zoo.cfg line 10: quorate.totem.group=239.192.0.1:1: a server already uses this port (allowed: a multicast or broadcast address with its own port, such as 239.192.0.1:2889)
+    "#]],
+    );
+    check_transport(
+        "udp\nquorate.totem.group=[::1]:2889",
+        expect![[r#"
         refused
         zoo.cfg line 10: quorate.totem.group=[::1]:2889: IPv6 has no broadcast (allowed: a multicast or broadcast address with its own port, such as 239.192.0.1:2889)
+    "#]],
+    );
+    check_transport(
+        "udp\nquorate.totem.interface=eth0",
+        expect![[r#"
         accepted
         zoo.cfg line 10: quorate.totem.interface: has no effect: quorate.totem.group is not a multicast address
+    "#]],
+    );
+    check_transport(
+        "tcp\nquorate.totem.keyFile=/keys",
+        expect![[r#"
         accepted
         zoo.cfg line 10: quorate.totem.keyFile: has no effect: quorate.totem.transport is tcp
+    "#]],
+    );
+    check_transport(
+        tls,
+        expect![[r#"
         refused
         zoo.cfg line 9: quorate.totem.transport=udp: sslQuorum does not protect datagrams (allowed: tcp, or udp with quorate.totem.keyFile)
+    "#]],
+    );
+    check_transport(
+        &format!("{tls}\nquorate.totem.keyFile=/keys"),
+        expect![[r#"
         accepted
-    "#]].assert_eq(&outcomes.map(load).concat());
+    "#]],
+    );
 }

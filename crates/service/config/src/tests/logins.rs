@@ -37,6 +37,10 @@ fn load(lines: &str) -> Result<Loaded, Errors> {
     load_on(lines, JAAS)
 }
 
+fn check(lines: &str, expected: Expect) {
+    expected.assert_eq(&outcome(load(lines)));
+}
+
 fn passwords(users: &Users) -> Vec<(&str, &str)> {
     users.iter().map(|(user, password)| (user.as_str(), password.reveal())).collect()
 }
@@ -121,34 +125,58 @@ const BY_TICKETS: &str = "quorum.auth.enableSasl=true\n\
 
 #[test]
 fn missing_jaas_settings_are_reported() {
-    let cases = [
+    check(
         "sasl.serverconfig=Nobody\nSASLAuthenticationProvider.superPassword=x",
+        expect![[r#"
+        accepted
+        /jaas.conf: no section Nobody: clients cannot authenticate with SASL
+    "#]],
+    );
+    check(
         "sasl.serverconfig=QuorumServer\nSASLAuthenticationProvider.superPassword=x",
+        expect![[r#"
+            accepted
+            zoo.cfg line 5: SASLAuthenticationProvider.superPassword: has no effect: the section QuorumServer has no user_super
+        "#]],
+    );
+    check(
         "java.security.auth.login.config=/other.conf",
+        expect![[r#"
+        refused
+        zoo.cfg line 4: java.security.auth.login.config=/other.conf: no such file (allowed: the path of a JAAS file)
+    "#]],
+    );
+    check(
         "quorum.auth.learnerRequireSasl=true",
+        expect![[r#"
+        refused
+        zoo.cfg line 4: quorum.auth.learnerRequireSasl=true: quorum.auth.enableSasl is not true (allowed: quorum.auth.enableSasl=true, or false)
+    "#]],
+    );
+    check(
         "quorum.auth.enableSasl=true\nquorum.auth.serverRequireSasl=true",
+        expect![[r#"
+        refused
+        zoo.cfg line 5: quorum.auth.serverRequireSasl=true: quorum.auth.learnerRequireSasl is not true (allowed: quorum.auth.learnerRequireSasl=true, or false)
+    "#]],
+    );
+    check(
         &format!("{THREE}quorum.auth.enableSasl=true\nquorum.auth.learner.saslLoginContext=Nobody"),
+        expect![[r#"
+            refused
+            zoo.cfg line 9: quorum.auth.enableSasl=true: /jaas.conf has no section Nobody (allowed: true with a JAAS file that has the section Nobody)
+        "#]],
+    );
+    check(
         &format!(
             "{THREE}quorum.auth.enableSasl=true\nquorum.auth.learnerRequireSasl=true\n\
              quorum.auth.learner.saslLoginContext=QuorumServer"
         ),
-    ];
-    expect![[r#"
-        accepted
-        /jaas.conf: no section Nobody: clients cannot authenticate with SASL
-        accepted
-        zoo.cfg line 5: SASLAuthenticationProvider.superPassword: has no effect: the section QuorumServer has no user_super
-        refused
-        zoo.cfg line 4: java.security.auth.login.config=/other.conf: no such file (allowed: the path of a JAAS file)
-        refused
-        zoo.cfg line 4: quorum.auth.learnerRequireSasl=true: quorum.auth.enableSasl is not true (allowed: quorum.auth.enableSasl=true, or false)
-        refused
-        zoo.cfg line 5: quorum.auth.serverRequireSasl=true: quorum.auth.learnerRequireSasl is not true (allowed: quorum.auth.learnerRequireSasl=true, or false)
-        refused
-        zoo.cfg line 9: quorum.auth.enableSasl=true: /jaas.conf has no section Nobody (allowed: true with a JAAS file that has the section Nobody)
-        refused
-        /jaas.conf line 7: section QuorumServer has no username and password (allowed: username="NAME" password="PASSWORD")
-    "#]].assert_eq(&cases.map(|lines| outcome(load(lines))).concat());
+        expect![[r#"
+            refused
+            /jaas.conf line 7: section QuorumServer has no username and password (allowed: username="NAME" password="PASSWORD")
+        "#]],
+    );
     let broken = load_on("", "\nServer {\n  x.DigestLoginModule required user_bob=secret };");
     expect![[r#"
         refused

@@ -79,10 +79,15 @@ impl Keeper {
             return;
         }
         self.worked_out.asked_by(ids);
-        let origin = if let Serving::Active(active) = &mut self.role {
-            context.and_then(|context| active.take(context, &mut self.service.ready))
-        } else {
-            None
+        let origin = match &mut self.role {
+            Serving::Active(active) => {
+                context.and_then(|context| active.take(context, &mut self.service.ready))
+            }
+            Serving::Primary(_)
+            | Serving::Replica(_)
+            | Serving::WithoutQuorum { .. }
+            | Serving::ReadOnly
+            | Serving::Silent => None,
         };
         self.compare_digest(section, &request);
         self.worked_out.changes.swap_near(section.tree);

@@ -31,7 +31,6 @@ struct TestMember {
 impl Ensemble {
     fn start(options: &[(&'static str, &'static str)]) -> Ensemble {
         static GIVEN: AtomicU8 = AtomicU8::new(1);
-        eprintln!("starting an ensemble with {options:?}"); // names the case if a test fails
         let [.., high, low] = std::process::id().to_be_bytes();
         let member = || TestMember {
             server: None,
@@ -133,96 +132,116 @@ const PAXOS: &[(&str, &str)] = &[("engine", "paxos")];
 
 #[test]
 fn every_member_reports_its_role() {
-    for engine in [ZAB, RAFT, PAXOS] {
-        let ensemble = Ensemble::start(engine);
-        let (leader, [one, other]) = ensemble.await_all();
-        ensemble.await_answer(leader, b"mntr", "zk_synced_followers\t2\n");
-        let mut client = Client::open(ensemble.members[one].address);
-        assert_eq!(client.create("/a", b"one"), 0);
-        // One transaction opened the session, the other created the node.
-        let told = ensemble.await_answer(leader, b"mntr", "zk_commit_count\t2\n");
-        for line in [
-            "zk_server_state\tleader\n",
-            "zk_peer_state\tleading - broadcast\n",
-            "zk_quorum_size\t3\n",
-            "zk_learners\t2\n",
-            "zk_cnt_election_time\t1\n",
-            "zk_cnt_leader_unavailable_time\t1\n",
-            "zk_proposal_count\t2\n",
-        ] {
-            assert!(told.contains(line), "{line} in {told}");
-        }
-        let tries = metric(&told, "zk_looking_count");
-        // Over Raft the first election may end without a leader, because votes were split.
-        assert!(tries == 1 || tries > 1 && !engine.is_empty(), "{told}");
-        assert!(ensemble.ask(leader, b"srvr").contains("Proposal sizes last/min/max: "));
-        let told = ensemble.await_answer(one, b"mntr", "zk_learner_commit_received_count\t2\n");
-        for line in [
-            "zk_server_state\tfollower\n",
-            "zk_peer_state\tfollowing - broadcast\n",
-            "zk_quorum_size\t3\n",
-            "zk_cnt_follower_sync_time\t1\n",
-            "zk_cnt_unavailable_time\t1\n",
-            "zk_learner_proposal_received_count\t2\n",
-        ] {
-            assert!(told.contains(line), "{line} in {told}");
-        }
-        assert!(
-            !told.contains("zk_learners\t") && !ensemble.ask(one, b"srvr").contains("Proposal")
-        );
-        assert!(
-            ensemble.await_answer(other, b"dump", "Global Sessions(1):").contains("\t10000ms\n")
-        );
-        assert!(ensemble.ask(leader, b"dump").contains("Session Sets (1)/(1):"));
-        let conf = ensemble.ask(one, b"conf");
-        let ip = ensemble.members[one].ip;
-        for part in [
-            format!("serverId={}\ninitLimit=20\nsyncLimit=10\nelectionAlg=3\n", one + 1),
-            format!("electionPort={ELECTION}\nquorumPort={QUORUM}\npeerType=0\nmembership: \n"),
-            format!("server.{}={ip}:{QUORUM}:{ELECTION}:participant\n", one + 1),
-        ] {
-            assert!(conf.contains(&part), "{part} in {conf}");
-        }
-        assert!(conf.ends_with("\nversion=0"), "{conf}");
+    reports_its_role(ZAB);
+}
+
+#[test]
+fn over_raft_every_member_reports_its_role() {
+    reports_its_role(RAFT);
+}
+
+#[test]
+fn over_paxos_every_member_reports_its_role() {
+    reports_its_role(PAXOS);
+}
+
+fn reports_its_role(engine: &'static [(&'static str, &'static str)]) {
+    let ensemble = Ensemble::start(engine);
+    let (leader, [one, other]) = ensemble.await_all();
+    ensemble.await_answer(leader, b"mntr", "zk_synced_followers\t2\n");
+    let mut client = Client::open(ensemble.members[one].address);
+    assert_eq!(client.create("/a", b"one"), 0);
+    // One transaction opened the session, the other created the node.
+    let told = ensemble.await_answer(leader, b"mntr", "zk_commit_count\t2\n");
+    for line in [
+        "zk_server_state\tleader\n",
+        "zk_peer_state\tleading - broadcast\n",
+        "zk_quorum_size\t3\n",
+        "zk_learners\t2\n",
+        "zk_cnt_election_time\t1\n",
+        "zk_cnt_leader_unavailable_time\t1\n",
+        "zk_proposal_count\t2\n",
+    ] {
+        assert!(told.contains(line), "{line} in {told}");
     }
+    let tries = metric(&told, "zk_looking_count");
+    // Over Raft the first election may end without a leader, because votes were split.
+    assert!(tries == 1 || tries > 1 && !engine.is_empty(), "{told}");
+    assert!(ensemble.ask(leader, b"srvr").contains("Proposal sizes last/min/max: "));
+    let told = ensemble.await_answer(one, b"mntr", "zk_learner_commit_received_count\t2\n");
+    for line in [
+        "zk_server_state\tfollower\n",
+        "zk_peer_state\tfollowing - broadcast\n",
+        "zk_quorum_size\t3\n",
+        "zk_cnt_follower_sync_time\t1\n",
+        "zk_cnt_unavailable_time\t1\n",
+        "zk_learner_proposal_received_count\t2\n",
+    ] {
+        assert!(told.contains(line), "{line} in {told}");
+    }
+    assert!(!told.contains("zk_learners\t") && !ensemble.ask(one, b"srvr").contains("Proposal"));
+    assert!(ensemble.await_answer(other, b"dump", "Global Sessions(1):").contains("\t10000ms\n"));
+    assert!(ensemble.ask(leader, b"dump").contains("Session Sets (1)/(1):"));
+    let conf = ensemble.ask(one, b"conf");
+    let ip = ensemble.members[one].ip;
+    for part in [
+        format!("serverId={}\ninitLimit=20\nsyncLimit=10\nelectionAlg=3\n", one + 1),
+        format!("electionPort={ELECTION}\nquorumPort={QUORUM}\npeerType=0\nmembership: \n"),
+        format!("server.{}={ip}:{QUORUM}:{ELECTION}:participant\n", one + 1),
+    ] {
+        assert!(conf.contains(&part), "{part} in {conf}");
+    }
+    assert!(conf.ends_with("\nversion=0"), "{conf}");
 }
 
 #[test]
 fn a_leader_measures_its_learners() {
-    for engine in [ZAB, RAFT, PAXOS] {
-        let ensemble = Ensemble::start(&[&[("leader.ackLoggingFrequency", "1")], engine].concat());
-        let (leader, others) = ensemble.await_all();
-        ensemble.await_answer(leader, b"mntr", "zk_synced_followers\t2\n");
-        // When Paxos members start together, each may lead briefly. A follower may therefore still
-        // report queue metrics from its time as leader.
-        let earlier = ensemble.ask(others[1], b"mntr");
-        let earlier = if engine == PAXOS { queue_metrics(&earlier) } else { Vec::new() };
-        let mut client = Client::dial(ensemble.members[others[0]].address);
-        let session = client.handshake(0, &[0; 16]).unwrap();
-        for path in ["/a", "/b", "/c"] {
-            assert_eq!(client.create(path, b""), 0);
-        }
-        let mut moved = Client::dial(ensemble.members[others[1]].address);
-        let again = moved.handshake(session.session_id, &session.password).unwrap();
-        assert_eq!(again.session_id, session.session_id);
-        let told = ensemble.await_answer(leader, b"mntr", "zk_revalidate_count\t1\n");
-        // For each of the four proposals, only the acknowledgements that form the quorum count.
-        let acks = |index: usize| format!("zk_cnt_{}_ack_latency", index + 1);
-        let count = |name: &str| if told.contains(name) { metric(&told, name) } else { 0 };
-        assert_eq!((0..3).map(|index| count(&acks(index))).sum::<u64>(), 8, "{told}");
-        for index in others {
-            let id = index + 1;
-            // Queue sizes are reported first, and wait times only once a queued frame is sent.
-            let wait = format!("_{id}_learner_handler_qp_time_ms");
-            let told = ensemble.await_answer(leader, b"mntr", &wait);
-            assert!(metric(&told, &format!("zk_cnt_{id}_learner_handler_qp_size")) > 0);
-            assert!(metric(&told, &format!("zk_cnt{wait}")) > 0, "{told}");
-        }
-        let told = ensemble.ask(others[1], b"mntr");
-        assert_eq!(metric(&told, "zk_connection_revalidate_count"), 1);
-        assert!(!told.contains(&acks(leader)), "{told}");
-        assert_eq!(queue_metrics(&told), earlier);
+    measures_its_learners(&[("leader.ackLoggingFrequency", "1")]);
+}
+
+#[test]
+fn over_raft_a_leader_measures_its_learners() {
+    measures_its_learners(&[("leader.ackLoggingFrequency", "1"), ("engine", "raft")]);
+}
+
+#[test]
+fn over_paxos_a_leader_measures_its_learners() {
+    measures_its_learners(&[("leader.ackLoggingFrequency", "1"), ("engine", "paxos")]);
+}
+
+fn measures_its_learners(keys: &'static [(&'static str, &'static str)]) {
+    let ensemble = Ensemble::start(keys);
+    let (leader, others) = ensemble.await_all();
+    ensemble.await_answer(leader, b"mntr", "zk_synced_followers\t2\n");
+    // When Paxos members start together, each may lead briefly. A follower may therefore still
+    // report queue metrics from its time as leader.
+    let earlier = ensemble.ask(others[1], b"mntr");
+    let earlier = if keys.contains(&PAXOS[0]) { queue_metrics(&earlier) } else { Vec::new() };
+    let mut client = Client::dial(ensemble.members[others[0]].address);
+    let session = client.handshake(0, &[0; 16]).unwrap();
+    for path in ["/a", "/b", "/c"] {
+        assert_eq!(client.create(path, b""), 0);
     }
+    let mut moved = Client::dial(ensemble.members[others[1]].address);
+    let again = moved.handshake(session.session_id, &session.password).unwrap();
+    assert_eq!(again.session_id, session.session_id);
+    let told = ensemble.await_answer(leader, b"mntr", "zk_revalidate_count\t1\n");
+    // For each of the four proposals, only the acknowledgements that form the quorum are counted.
+    let acks = |index: usize| format!("zk_cnt_{}_ack_latency", index + 1);
+    let count = |name: &str| if told.contains(name) { metric(&told, name) } else { 0 };
+    assert_eq!((0..3).map(|index| count(&acks(index))).sum::<u64>(), 8, "{told}");
+    for index in others {
+        let id = index + 1;
+        // Queue sizes are reported first, and wait times only after a queued frame has been sent.
+        let told =
+            ensemble.await_answer(leader, b"mntr", &format!("_{id}_learner_handler_qp_time_ms"));
+        assert!(metric(&told, &format!("zk_cnt_{id}_learner_handler_qp_size")) > 0);
+        assert!(metric(&told, &format!("zk_cnt_{id}_learner_handler_qp_time_ms")) > 0, "{told}");
+    }
+    let told = ensemble.ask(others[1], b"mntr");
+    assert_eq!(metric(&told, "zk_connection_revalidate_count"), 1);
+    assert!(!told.contains(&acks(leader)), "{told}");
+    assert_eq!(queue_metrics(&told), earlier);
 }
 
 /// The lines of `mntr` about the learners' send queues.
@@ -242,48 +261,72 @@ fn stopping_servers_during_an_unrelated_panic_does_not_abort() {
 
 #[test]
 fn without_a_quorum_clients_are_rejected_and_the_port_stays_open() {
-    for engine in [ZAB, RAFT, PAXOS] {
-        let mut ensemble = Ensemble::start(engine);
-        let (leader, others) = ensemble.await_all();
-        let mut client = Client::open(ensemble.members[leader].address);
-        assert_eq!(client.create("/kept", b""), 0);
-        others.into_iter().for_each(|other| ensemble.stop(other));
-        assert_eq!(client.rest(), b"");
-        let refused = "This ZooKeeper instance is not currently serving requests";
-        assert_eq!(ensemble.await_answer(leader, b"srvr", refused), format!("{refused}\n"));
-        assert_eq!(ensemble.ask(leader, b"hash"), refused);
-        assert_eq!(ensemble.ask(leader, b"isro"), "null");
-        assert_eq!(ensemble.ask(leader, b"ruok"), "imok");
-        let mut early = Client::dial(ensemble.members[leader].address);
-        assert!(early.handshake(0, &[0; 16]).is_none());
-        ensemble.start_one(others[0]);
-        // Over Raft and Paxos, either of the two may win the election.
-        let served = if engine.is_empty() { "zk_looking_count\t2\n" } else { "zk_server_state\t" };
-        let told = ensemble.await_answer(leader, b"mntr", served);
-        assert!(told.contains("zk_cnxn_closed_without_zk_server_running\t1\n"), "{told}");
-        assert_eq!(Client::open(ensemble.members[leader].address).get("/kept", false), Ok(vec![]));
-    }
+    is_without_quorum(ZAB);
+}
+
+#[test]
+fn over_raft_without_a_quorum_clients_are_rejected() {
+    is_without_quorum(RAFT);
+}
+
+#[test]
+fn over_paxos_without_a_quorum_clients_are_rejected() {
+    is_without_quorum(PAXOS);
+}
+
+fn is_without_quorum(engine: &'static [(&'static str, &'static str)]) {
+    let mut ensemble = Ensemble::start(engine);
+    let (leader, others) = ensemble.await_all();
+    let mut client = Client::open(ensemble.members[leader].address);
+    assert_eq!(client.create("/kept", b""), 0);
+    others.into_iter().for_each(|other| ensemble.stop(other));
+    assert_eq!(client.rest(), b"");
+    let refused = "This ZooKeeper instance is not currently serving requests";
+    assert_eq!(ensemble.await_answer(leader, b"srvr", refused), format!("{refused}\n"));
+    assert_eq!(ensemble.ask(leader, b"hash"), refused);
+    assert_eq!(ensemble.ask(leader, b"isro"), "null");
+    assert_eq!(ensemble.ask(leader, b"ruok"), "imok");
+    let mut early = Client::dial(ensemble.members[leader].address);
+    assert!(early.handshake(0, &[0; 16]).is_none());
+    ensemble.start_one(others[0]);
+    // Over Raft and Paxos, either of the two may win the election.
+    let served = if engine.is_empty() { "zk_looking_count\t2\n" } else { "zk_server_state\t" };
+    let told = ensemble.await_answer(leader, b"mntr", served);
+    assert!(told.contains("zk_cnxn_closed_without_zk_server_running\t1\n"), "{told}");
+    assert_eq!(Client::open(ensemble.members[leader].address).get("/kept", false), Ok(vec![]));
 }
 
 #[test]
 fn a_leader_that_is_not_to_serve_has_no_clients() {
-    for engine in [ZAB, RAFT, PAXOS] {
-        let ensemble = Ensemble::start(&[&[("leaderServes", "no")], engine].concat());
-        let until = Instant::now() + PATIENCE;
-        let serves = |index: usize| ensemble.ask(index, b"srvr").contains("Mode: follower\n");
-        let leader = loop {
-            let idle: Vec<usize> = (0..3).filter(|index| !serves(*index)).collect();
-            if let [leader] = idle[..] {
-                break leader;
-            }
-            assert!(Instant::now() < until, "{idle:?} do not follow");
-        };
-        assert!(ensemble.ask(leader, b"mntr").contains("not currently serving"));
-        let mut client = Client::dial(ensemble.members[leader].address);
-        assert!(client.handshake(0, &[0; 16]).is_none());
-        let mut served = Client::open(ensemble.members[(leader + 1) % 3].address);
-        assert_eq!(served.create("/by-the-leader", b""), 0);
-    }
+    does_not_serve(&[("leaderServes", "no")]);
+}
+
+#[test]
+fn over_raft_a_leader_that_is_not_to_serve_has_no_clients() {
+    does_not_serve(&[("leaderServes", "no"), ("engine", "raft")]);
+}
+
+#[test]
+fn over_paxos_a_leader_that_is_not_to_serve_has_no_clients() {
+    does_not_serve(&[("leaderServes", "no"), ("engine", "paxos")]);
+}
+
+fn does_not_serve(keys: &'static [(&'static str, &'static str)]) {
+    let ensemble = Ensemble::start(keys);
+    let until = Instant::now() + PATIENCE;
+    let serves = |index: usize| ensemble.ask(index, b"srvr").contains("Mode: follower\n");
+    let leader = loop {
+        let idle: Vec<usize> = (0..3).filter(|index| !serves(*index)).collect();
+        if let [leader] = idle[..] {
+            break leader;
+        }
+        assert!(Instant::now() < until, "{idle:?} do not follow");
+    };
+    assert!(ensemble.ask(leader, b"mntr").contains("not currently serving"));
+    let mut client = Client::dial(ensemble.members[leader].address);
+    assert!(client.handshake(0, &[0; 16]).is_none());
+    let mut served = Client::open(ensemble.members[(leader + 1) % 3].address);
+    assert_eq!(served.create("/by-the-leader", b""), 0);
 }
 
 /// First bytes that no member would send.
@@ -334,67 +377,81 @@ fn non_members_are_rejected_without_disruption() {
 }
 
 #[test]
-fn over_raft_and_paxos_non_members_are_rejected_without_disruption() {
-    for engine in [RAFT, PAXOS] {
-        let ensemble = Ensemble::start(engine);
-        let (leader, others) = ensemble.await_all();
-        ensemble.await_answer(leader, b"mntr", "zk_synced_followers\t2\n");
-        let elections = ensemble.elections();
-        let mut client = Client::open(ensemble.members[others[0]].address);
-        for bytes in nonsense() {
-            (0..3).for_each(|index| ensemble.knock(index, QUORUM, &bytes));
-            assert_eq!(client.set("/zookeeper/quota", b""), 0);
-        }
-        // Start a member of another cluster, with the same id as a member of this cluster.
-        let dir = tempfile::tempdir().unwrap();
-        let mut config = ensemble.config(others[0], dir.path());
-        let members = config.ensemble.as_mut().unwrap();
-        "another".clone_into(&mut members.engine.cluster);
-        members.listen_on_all_addresses = false;
-        let stranger = Server::start(config, options()).unwrap();
-        for _ in 0..20 {
-            assert_eq!(client.set("/zookeeper/quota", b""), 0);
-        }
-        assert!(word(stranger.address(), b"srvr").contains("not currently serving"));
-        stranger.stop();
-        assert_eq!(client.create("/still-here", b""), 0);
-        assert_eq!(ensemble.elections(), elections);
-        assert!(ensemble.ask(leader, b"mntr").contains("zk_synced_followers\t2\n"));
+fn over_raft_non_members_are_rejected_without_disruption() {
+    rejects_non_members(RAFT);
+}
+
+#[test]
+fn over_paxos_non_members_are_rejected_without_disruption() {
+    rejects_non_members(PAXOS);
+}
+
+fn rejects_non_members(engine: &'static [(&'static str, &'static str)]) {
+    let ensemble = Ensemble::start(engine);
+    let (leader, others) = ensemble.await_all();
+    ensemble.await_answer(leader, b"mntr", "zk_synced_followers\t2\n");
+    let elections = ensemble.elections();
+    let mut client = Client::open(ensemble.members[others[0]].address);
+    for bytes in nonsense() {
+        (0..3).for_each(|index| ensemble.knock(index, QUORUM, &bytes));
+        assert_eq!(client.set("/zookeeper/quota", b""), 0);
     }
+    // Start a member of another cluster, with the same id as a member of this cluster.
+    let dir = tempfile::tempdir().unwrap();
+    let mut config = ensemble.config(others[0], dir.path());
+    let members = config.ensemble.as_mut().unwrap();
+    "another".clone_into(&mut members.engine.cluster);
+    members.listen_on_all_addresses = false;
+    let stranger = Server::start(config, options()).unwrap();
+    for _ in 0..20 {
+        assert_eq!(client.set("/zookeeper/quota", b""), 0);
+    }
+    assert!(word(stranger.address(), b"srvr").contains("not currently serving"));
+    stranger.stop();
+    assert_eq!(client.create("/still-here", b""), 0);
+    assert_eq!(ensemble.elections(), elections);
+    assert!(ensemble.ask(leader, b"mntr").contains("zk_synced_followers\t2\n"));
 }
 
 /// A member whose disk was wiped has forgotten what it acknowledged. Suppose that it could vote at
 /// once, and that a second member lacks a decided write. Together the two could then elect a leader
 /// that lacks that write.
 #[test]
-fn a_wiped_member_votes_only_after_it_has_caught_up() {
-    for engine in [RAFT, PAXOS] {
-        let mut ensemble = Ensemble::start(engine);
-        let (leader, [lost, other]) = ensemble.await_all();
-        let mut client = Client::open(ensemble.members[other].address);
-        assert_eq!(client.create("/kept", b"1"), 0);
-        (0..3).for_each(|index| ensemble.stop(index));
-        let dir = ensemble.members[lost].dir.path().join(engine[0].1).join("version-2");
-        std::fs::remove_dir_all(dir).unwrap();
-        [lost, other].into_iter().for_each(|index| ensemble.start_one(index));
-        let until = Instant::now() + Duration::from_secs(2); // four election timeouts
-        while Instant::now() < until {
-            for index in [lost, other] {
-                let told = ensemble.ask(index, b"srvr");
-                assert!(!told.contains("Mode: leader"), "{index} leads by a vote that is lost");
-            }
-            std::thread::sleep(Duration::from_millis(100));
+fn over_raft_a_wiped_member_votes_only_after_it_has_caught_up() {
+    votes_after_catching_up(RAFT);
+}
+
+#[test]
+fn over_paxos_a_wiped_member_votes_only_after_it_has_caught_up() {
+    votes_after_catching_up(PAXOS);
+}
+
+fn votes_after_catching_up(engine: &'static [(&'static str, &'static str)]) {
+    let mut ensemble = Ensemble::start(engine);
+    let (leader, [lost, other]) = ensemble.await_all();
+    let mut client = Client::open(ensemble.members[other].address);
+    assert_eq!(client.create("/kept", b"1"), 0);
+    (0..3).for_each(|index| ensemble.stop(index));
+    let dir = ensemble.members[lost].dir.path().join(engine[0].1).join("version-2");
+    std::fs::remove_dir_all(dir).unwrap();
+    [lost, other].into_iter().for_each(|index| ensemble.start_one(index));
+    let until = Instant::now() + Duration::from_secs(2); // four election timeouts
+    while Instant::now() < until {
+        for index in [lost, other] {
+            let told = ensemble.ask(index, b"srvr");
+            assert!(!told.contains("Mode: leader"), "{index} leads by a vote that is lost");
         }
-        ensemble.start_one(leader);
-        ensemble.await_all();
-        ensemble.stop(leader);
-        ensemble.stop(other);
-        ensemble.start_one(other);
-        ensemble.await_answer(lost, b"srvr", "Mode: ");
-        let mut client = Client::open(ensemble.members[lost].address);
-        assert_eq!(client.get("/kept", false), Ok(b"1".to_vec()));
-        assert_eq!(client.create("/with-its-vote", b""), 0);
+        std::thread::sleep(Duration::from_millis(100));
     }
+    ensemble.start_one(leader);
+    ensemble.await_all();
+    ensemble.stop(leader);
+    ensemble.stop(other);
+    ensemble.start_one(other);
+    ensemble.await_answer(lost, b"srvr", "Mode: ");
+    let mut client = Client::open(ensemble.members[lost].address);
+    assert_eq!(client.get("/kept", false), Ok(b"1".to_vec()));
+    assert_eq!(client.create("/with-its-vote", b""), 0);
 }
 
 #[test]

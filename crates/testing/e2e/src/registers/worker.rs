@@ -116,6 +116,7 @@ impl Worker {
         let hello = Hello { again, seen: Seen::Last, ..Hello::new_session() };
         let mut first = Vec::new();
         if self.shape.linearizable_reads {
+            // This auth request proves no identity: it enables linearizable reads for the client.
             first.push(Request::auth("reads", "linearizable"));
         }
         if again {

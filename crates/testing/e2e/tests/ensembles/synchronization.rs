@@ -72,7 +72,12 @@ fn write(ensemble: &Ensemble, n: usize, names: &str, count: usize) -> Result<()>
 /// Kills a member once it has caught up with the leader.
 fn kill_when_equal(ensemble: &mut Ensemble, n: usize, leader: usize) -> Result<()> {
     let zxid = |n| raw::field(ensemble.address(n), "srvr", "Zxid: ");
-    wait_within(SERVE_TIME_MAX, "the zxids are equal", || Ok(zxid(n)? == zxid(leader)?))?;
+    let (mut own, mut leaders) = (String::new(), String::new());
+    wait_within(SERVE_TIME_MAX, "the zxids are equal", || {
+        (own, leaders) = (zxid(n)?, zxid(leader)?);
+        Ok(own == leaders)
+    })
+    .with_context(|| format!("member {} is at {own:?}, and the leader at {leaders:?}", n + 1))?;
     ensemble.kill(n)
 }
 

@@ -84,11 +84,13 @@ fn wait_for(
     server: usize,
     root: &str,
 ) -> Result<Vec<String>> {
-    let read = || audit(ensemble, server, part, root);
+    let mut lines = Vec::new();
     wait_within(Duration::from_mins(1), &format!("server {server} writes {part}"), || {
-        Ok(read()?.len() >= count)
-    })?;
-    read()
+        lines = audit(ensemble, server, part, root)?;
+        Ok(lines.len() >= count)
+    })
+    .with_context(|| format!("the lines so far: {lines:?}"))?;
+    Ok(lines)
 }
 
 #[test]

@@ -23,16 +23,16 @@ mod logs;
 mod moves;
 mod small;
 
-pub(crate) use fingerprint::Mixer;
-
 use crate::engines::judge::Violation;
 use crate::engines::subject::{AnySubject, Setup, Subject};
 use crate::engines::{PaxosSubject, RaftSubject, ZabSubject};
 use broadcast::EngineKind;
+use fingerprint::hash_engine;
 use moves::Move;
 use small::ExploreState;
 use sorted::SortedSet;
 use std::fmt;
+use std::hash::Hash;
 
 /// The initial state of an exploration, and its limits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -160,11 +160,11 @@ pub fn explorer(engine: EngineKind) -> Option<fn(&Bounds) -> Explored> {
     }
 }
 
-fn explore<S: Subject>(bounds: &Bounds, build: fn(&Setup) -> S) -> Explored {
+fn explore<S: Subject<Engine: Hash>>(bounds: &Bounds, build: fn(&Setup) -> S) -> Explored {
     let setup = Setup::voters(bounds.members);
     let subject = AnySubject::new(build(&setup));
     let mut explored = Explored::default();
-    match ExploreState::begin(&subject, &setup, bounds) {
+    match ExploreState::begin(&subject, hash_engine::<S::Engine>, &setup, bounds) {
         Ok(root) => search(&subject, root, bounds, &mut explored),
         Err(violation) => explored.violation = Some((violation, Vec::new())),
     }

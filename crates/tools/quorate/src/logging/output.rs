@@ -10,7 +10,7 @@
 use std::io::{self, ErrorKind, Write};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::ThreadId;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tracing_subscriber::fmt::MakeWriter;
 
 /// A handle to the queue.
@@ -84,8 +84,17 @@ impl Output {
 
     /// Waits until all lines in the queue are written or lost, but no longer than `at_most`.
     pub(super) fn flush(&self, at_most: Duration) {
-        let is_busy = |queue: &mut Queue| queue.is_writing || !queue.lines.ends.is_empty();
-        drop(self.0.written.wait_timeout_while(self.lock(), at_most, is_busy));
+        // `wait_timeout_while` would stop waiting if a panic has poisoned the lock.
+        let until = Instant::now() + at_most;
+        let mut queue = self.lock();
+        while queue.is_writing || !queue.lines.ends.is_empty() {
+            let left = until.saturating_duration_since(Instant::now());
+            if left.is_zero() {
+                return;
+            }
+            let waited = self.0.written.wait_timeout(queue, left);
+            queue = waited.unwrap_or_else(PoisonError::into_inner).0;
+        }
     }
 
     fn run_writer(&self, mut to: impl Write, report: impl Fn(u64, &str)) {

@@ -7,7 +7,9 @@ use crate::ensemble::node;
 use crate::leader::handshake::{leader_info, read_epoch_ack, read_history_ack, read_info};
 use crate::leader::peers::{Stage, is_full, taken_over};
 use crate::leader::sync::Plan;
-use crate::leader::synchronize::{choose_in_memory, choose_with_log, decided_by_quorum};
+use crate::leader::synchronize::{
+    Difference, choose_in_memory, choose_with_log, decided_by_quorum,
+};
 use base::{Lsn, Time, Zxid};
 use broadcast::{Item, LinkId, Output};
 use bytes::Bytes;
@@ -97,7 +99,8 @@ impl ObserverMaster {
             observer.stage = Stage::ReadingLog(p);
             return out.push(Output::ReadLog { link, from: p });
         }
-        observer.send_difference(core, (link, self.epoch), (p, plan), &[], (last, decided), out);
+        let difference = Difference { p, plan, log: &[], last, decided };
+        observer.send_difference(core, link, self.epoch, difference, out);
     }
 
     /// Synchronizes all waiting observers that no longer need to wait.
@@ -119,14 +122,15 @@ impl ObserverMaster {
     ) {
         let stage = self.observers.get(&link).map(|observer| observer.stage);
         let Some(Stage::ReadingLog(p)) = stage else { return };
-        let decided = decided_by_quorum(core);
-        let (plan, log) = choose_with_log(core, p, log, decided);
+        let (last, decided) = decided_by_quorum(core);
+        let (plan, log) = choose_with_log(core, p, log, (last, decided));
         let is_throttled = is_full(core, &self.observers, plan);
         let Some(observer) = self.observers.get_mut(&link) else { return };
         if is_throttled {
             observer.stage = Stage::Promised(p);
         } else {
-            observer.send_difference(core, (link, self.epoch), (p, plan), log, decided, out);
+            let difference = Difference { p, plan, log, last, decided };
+            observer.send_difference(core, link, self.epoch, difference, out);
         }
     }
 }

@@ -8,9 +8,11 @@ use super::small::{ExploreState, Node};
 use crate::engines::disk::{Disk, Image};
 use crate::engines::history::{Chain, State};
 use crate::engines::host::{Held, Host};
+use crate::engines::subject::RunningEngine;
 use base::Time;
 use sim_kit::hash::mix;
 use sim_kit::net::Packet;
+use std::any::Any;
 use std::fmt::{Debug, Write};
 use std::hash::{Hash, Hasher};
 
@@ -20,7 +22,7 @@ pub(super) const BEGIN: Time = Time(1 << 62);
 
 /// A 128-bit hash. It is not cryptographic.
 #[derive(Clone, Debug)]
-pub struct Mixer {
+pub(super) struct Mixer {
     lanes: [u64; 2],
     now: Time,
 }
@@ -134,10 +136,10 @@ impl ExploreState {
 
 impl Node {
     /// The fingerprint of one member and its connection endpoints.
-    pub(super) fn fingerprint(&self, now: Time) -> u128 {
+    pub(super) fn fingerprint(&self, now: Time, hash_engine: HashEngine) -> u128 {
         let mut mixer = Mixer::new(now);
         let Node { host, peers, conns, jobs, listening, accepted, print: _ } = self;
-        host_into(host, &mut mixer);
+        host_into(host, hash_engine, &mut mixer);
         (peers, accepted, listening).hash(&mut mixer);
         conns.hash(&mut mixer);
         mixer.debug(jobs);
@@ -145,10 +147,19 @@ impl Node {
     }
 }
 
-fn host_into(host: &Host, mixer: &mut Mixer) {
+/// Adds the whole state of an engine to a hash.
+pub(super) type HashEngine = fn(&dyn RunningEngine, &mut Mixer);
+
+/// The [`HashEngine`] of an exploration whose engines have the type `E`.
+pub(super) fn hash_engine<E: Any + Hash>(engine: &dyn RunningEngine, mixer: &mut Mixer) {
+    let engine: &dyn Any = engine;
+    engine.downcast_ref::<E>().expect("one subject creates all engines").hash(mixer);
+}
+
+fn host_into(host: &Host, hash_engine: HashEngine, mixer: &mut Mixer) {
     host.engine.is_some().hash(mixer);
     if let Some(engine) = &host.engine {
-        engine.fingerprint(mixer);
+        hash_engine(&**engine, mixer);
     }
     disk_into(&host.disk, mixer);
     mixer.state(&host.state);

@@ -4,7 +4,7 @@
 
 use super::Bounds;
 use super::conn::Conn;
-use super::fingerprint::BEGIN;
+use super::fingerprint::{BEGIN, HashEngine};
 use super::moves::{Move, RESET};
 use crate::engines::host::{Effect, Host, Job, Link, StepContext};
 use crate::engines::judge::{Checker, Step, Violation, violated};
@@ -54,6 +54,7 @@ pub(super) struct ExploreState {
     /// The time of the last fault or proposal. The time limit for convergence counts from here.
     pub(super) since: Time,
     pub(super) left: Budget,
+    hash_engine: HashEngine,
     lines: Option<Vec<String>>,
 }
 
@@ -61,6 +62,7 @@ impl ExploreState {
     /// The initial state of an exploration.
     pub(super) fn begin(
         subject: &AnySubject,
+        hash_engine: HashEngine,
         setup: &Setup,
         bounds: &Bounds,
     ) -> Result<Self, Violation> {
@@ -77,6 +79,7 @@ impl ExploreState {
             now: BEGIN,
             since: BEGIN,
             left: Budget::default(),
+            hash_engine,
             lines: None,
         };
         if !bounds.cold {
@@ -210,13 +213,13 @@ impl ExploreState {
         for effect in effects {
             self.perform(index, effect)?;
         }
-        let now = self.now;
+        let (now, hash_engine) = (self.now, self.hash_engine);
         let node = self.node(index);
         if let Some(engine) = &mut node.host.engine {
             engine.reset_rng(node.host.node);
             node.host.disk.begin_sync();
         }
-        node.print = node.fingerprint(now);
+        node.print = node.fingerprint(now, hash_engine);
         self.check_logs(subject, index)
     }
 
@@ -225,7 +228,7 @@ impl ExploreState {
         let now = self.now;
         for node in &mut self.nodes {
             let node = Rc::make_mut(node);
-            node.print = node.fingerprint(now);
+            node.print = node.fingerprint(now, self.hash_engine);
         }
     }
 

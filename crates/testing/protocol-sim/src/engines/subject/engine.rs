@@ -2,14 +2,15 @@
 
 use super::Observation;
 use crate::engines::change::Members;
-use crate::engines::explore::Mixer;
 use crate::engines::fallback::QuorumInForce;
 use base::{Machine, NodeId, Zxid};
 use broadcast::{Input, Output};
+use std::any::Any;
 use trace::view::{RoleClass, RoleView};
 
-/// The engine of a [`Subject`](super::Subject). It must implement `Clone`.
-pub trait RunningEngine: Machine<Input = Input, Output = Output> + Duplicate {
+/// The engine of a [`Subject`](super::Subject). It must implement `Clone`. To be explored, it must
+/// also implement `Hash`.
+pub trait RunningEngine: Machine<Input = Input, Output = Output> + Duplicate + Any {
     /// Whether this primary's service may now propose this membership.
     fn may_reconfigure(&self, _target: &Members) -> bool {
         false
@@ -34,11 +35,6 @@ pub trait RunningEngine: Machine<Input = Input, Output = Output> + Duplicate {
     /// Resets the engine's random generator to the same value in every state, so that an
     /// exploration recognizes states that it has visited.
     fn reset_rng(&mut self, _node: NodeId) {}
-
-    /// Adds the engine's whole state to the fingerprint of an exploration.
-    fn fingerprint(&self, _mixer: &mut Mixer) {
-        unimplemented!("an engine must hash its state to be explored")
-    }
 
     /// The state that the engine exposes.
     fn observe(&self) -> Option<Observation> {

@@ -3,7 +3,6 @@
 use super::journal::{Settings, draw_limits, elected_subject, named_by};
 use crate::engines::change::Members;
 use crate::engines::disk::Durable;
-use crate::engines::explore::Mixer;
 use crate::engines::fallback::QuorumInForce;
 use crate::engines::subject::{
     Claim, Observation, Properties, Registers, RunningEngine, Setup, Subject,
@@ -13,7 +12,6 @@ use broadcast::{Channel, Output};
 use bytes::Bytes;
 use paxos::{Ballot, Config, PEERS, Paxos, ROUND, Role};
 use std::collections::BTreeMap;
-use std::hash::Hash;
 use trace::view::{MessageView, RoleView};
 
 /// The Paxos engine with the parameters drawn from a seed.
@@ -125,10 +123,6 @@ impl RunningEngine for Paxos {
 
     fn reset_rng(&mut self, node: NodeId) {
         self.reseed(Rng::new(node.0));
-    }
-
-    fn fingerprint(&self, mixer: &mut Mixer) {
-        self.hash(mixer);
     }
 
     fn quorum_in_force(&self, accept: u16) -> Option<QuorumInForce> {

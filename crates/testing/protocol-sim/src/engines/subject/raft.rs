@@ -3,7 +3,6 @@
 use super::journal::{Settings, draw_limits, elected_subject, named_by};
 use crate::engines::change::Members;
 use crate::engines::disk::Durable;
-use crate::engines::explore::Mixer;
 use crate::engines::subject::{
     Claim, Observation, Properties, Registers, RunningEngine, Setup, Subject,
 };
@@ -12,7 +11,6 @@ use broadcast::{Channel, Output};
 use bytes::Bytes;
 use raft::{Config, Limits, PEERS, Promise, Raft, Role, TERM, VOTE_TERM};
 use std::collections::BTreeMap;
-use std::hash::Hash;
 use trace::view::{MessageView, RoleView};
 
 /// The Raft engine with the parameters drawn from a seed.
@@ -101,10 +99,6 @@ impl RunningEngine for Raft {
 
     fn reset_rng(&mut self, node: NodeId) {
         self.reseed(Rng::new(node.0));
-    }
-
-    fn fingerprint(&self, mixer: &mut Mixer) {
-        self.hash(mixer);
     }
 
     fn observe(&self) -> Option<Observation> {

@@ -2,7 +2,6 @@
 
 use crate::engines::change::Members;
 use crate::engines::disk::Durable;
-use crate::engines::explore::Mixer;
 use crate::engines::payload;
 use crate::engines::subject::{
     Changes, Claim, MessageKind, Observation, Properties, Registers, RunningEngine, Setup, Subject,
@@ -12,7 +11,6 @@ use broadcast::{Channel, Item, Output};
 use bytes::Bytes;
 use jute::{Decode, Encode, Reader};
 use std::fmt::Write as _;
-use std::hash::Hash;
 use std::time::Duration;
 use trace::view::{MessageView, RoleView};
 use wire::quorum::{
@@ -225,10 +223,6 @@ impl Subject for ZabSubject {
 }
 
 impl RunningEngine for Zab {
-    fn fingerprint(&self, mixer: &mut Mixer) {
-        self.hash(mixer);
-    }
-
     /// Checks the conditions that a service must check before it proposes a new membership.
     fn may_reconfigure(&self, target: &Members) -> bool {
         let Some(now) = self.reconfigurable() else { return false };
