@@ -146,9 +146,11 @@ impl ForwardedResponse {
 pub(crate) const DATACENTER: &str = "dc";
 /// The tag with which a gateway tells its LAN pool that it is also a member of the WAN pool.
 pub(crate) const WIDE: &str = "wan";
-/// The response headers that are preserved between datacenters.
-const HEADERS: [&str; 15] = [
+/// The response headers that are preserved between datacenters: all that an [`Answer`] can have.
+const HEADERS: [&str; 18] = [
     "Content-Type",
+    "Content-Security-Policy",
+    "X-Content-Type-Options",
     "Allow",
     "Age",
     "X-Cache",
@@ -159,6 +161,7 @@ const HEADERS: [&str; 15] = [
     "X-Consul-Default-ACL-Policy",
     "X-Consul-Query-Backend",
     "X-Consul-ContentHash",
+    "X-Consul-Reason",
     "X-Consul-Results-Filtered-By-ACLs",
     "X-Quorate-Guard",
     "X-Quorate-Partial",
@@ -172,3 +175,16 @@ const WAYS_MAX: usize = 3;
 pub(crate) const WAIT_MAX: Duration = Duration::from_secs(55);
 /// The time allowed for the round trip.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
+
+#[cfg(test)]
+mod tests {
+    use super::{Answer, ForwardedResponse};
+
+    #[test]
+    fn a_forwarded_raw_value_keeps_the_headers_that_protect_browsers() {
+        let mut answer = Answer::text(200, "<html>");
+        answer.headers.push(("X-Content-Type-Options", "nosniff".into()));
+        answer.headers.push(("Content-Security-Policy", "sandbox".into()));
+        assert_eq!(ForwardedResponse::new(answer.clone()).answer(), answer);
+    }
+}
