@@ -40,6 +40,7 @@ pub(crate) fn read(mut fields: Fields) -> Result<Definition, Refusal> {
         return Err(invalid("FailuresBeforeWarning must not be above FailuresBeforeCritical"));
     }
     let failures = failures.max(1);
+    let timeout = if runs && timeout.is_zero() { kind.default_timeout() } else { timeout };
     Ok(Definition {
         id,
         name,
@@ -47,7 +48,7 @@ pub(crate) fn read(mut fields: Fields) -> Result<Definition, Refusal> {
         notes,
         kind,
         interval: if runs { interval.max(INTERVAL_MIN) } else { Duration::ZERO },
-        timeout: if runs && timeout.is_zero() { TIMEOUT } else { timeout },
+        timeout,
         initial,
         successes: successes.max(1),
         failures_before_warning: if warning == 0 { failures } else { warning },
@@ -160,5 +161,20 @@ fn some(text: String) -> Option<String> {
     Some(text).filter(|text| !text.is_empty())
 }
 
-/// The default timeout of one run.
-const TIMEOUT: Duration = Duration::from_secs(10);
+#[cfg(test)]
+mod tests {
+    use super::{Fields, read};
+
+    #[test]
+    fn the_default_timeout_depends_on_the_kind_of_check() {
+        for (body, seconds) in [
+            (r#"{"Args": ["true"], "Interval": "1s"}"#, 30),
+            (r#"{"Args": ["true"], "Interval": "1s", "Timeout": "2s"}"#, 2),
+            (r#"{"TCP": "db:5432", "Interval": "1s"}"#, 10),
+            (r#"{"TTL": "1s"}"#, 0),
+        ] {
+            let check = Fields::parse(body.as_bytes()).and_then(read).expect("the check is valid");
+            assert_eq!(check.timeout.as_secs(), seconds, "{body}");
+        }
+    }
+}

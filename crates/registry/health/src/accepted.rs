@@ -48,8 +48,7 @@ impl Accepted {
             }
         }
         if definition.timeout.is_zero() {
-            let is_script = matches!(definition.kind, Kind::Script { .. });
-            definition.timeout = if is_script { SCRIPT_TIMEOUT } else { TIMEOUT };
+            definition.timeout = definition.kind.default_timeout();
         }
         definition.timeout = definition.timeout.min(TIMEOUT_MAX);
         definition.interval = definition.interval.max(INTERVAL_MIN);
@@ -117,8 +116,3 @@ pub const DEREGISTER_MIN: Duration = Duration::from_secs(60);
 
 /// The maximum timeout. The result of a longer run would be stale.
 pub const TIMEOUT_MAX: Duration = Duration::from_secs(24 * 3600);
-
-/// Default timeout of a network check.
-const TIMEOUT: Duration = Duration::from_secs(10);
-/// Default timeout of a script check.
-const SCRIPT_TIMEOUT: Duration = Duration::from_secs(30);

@@ -141,6 +141,12 @@ impl Kind {
             | Kind::Ttl(_) => None,
         }
     }
+
+    /// The timeout of one run if the definition sets none, as in Consul.
+    #[must_use]
+    pub fn default_timeout(&self) -> Duration {
+        if matches!(self, Kind::Script { .. }) { SCRIPT_TIMEOUT } else { TIMEOUT }
+    }
 }
 
 /// How a server's certificate is verified.
@@ -154,3 +160,8 @@ pub struct Tls {
     #[n(1)]
     pub skips_verification: bool,
 }
+
+/// Default timeout of a network check.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// Default timeout of a script check.
+const SCRIPT_TIMEOUT: Duration = Duration::from_secs(30);
