@@ -135,7 +135,7 @@ fn encode(text: &str) -> String {
     encoded
 }
 
-/// Decodes like Java's `URLDecoder`, except that invalid UTF-8 is rejected.
+/// Decodes like Java's `URLDecoder`, but rejects all malformed escapes and invalid UTF-8.
 fn decode(text: &str) -> Result<String, String> {
     let mut bytes = Vec::new();
     let mut rest = text.as_bytes();
@@ -145,6 +145,8 @@ fn decode(text: &str) -> Result<String, String> {
             b'+' => bytes.push(b' '),
             b'%' => {
                 let digits = after.get(..2).and_then(|digits| std::str::from_utf8(digits).ok());
+                // `from_str_radix` alone would also accept a sign.
+                let digits = digits.filter(|digits| digits.bytes().all(|b| b.is_ascii_hexdigit()));
                 let byte = digits.and_then(|digits| u8::from_str_radix(digits, 16).ok());
                 bytes.push(byte.ok_or("a percent sign is not followed by two hex digits")?);
                 rest = &after[2..];
@@ -203,6 +205,7 @@ mod tests {
             ("a%3A%2F%2F%3A1%2Fc", "no host"),
             ("a%3A%2F%2Fb%3A70000", "\"70000\" is not a valid port"),
             ("a%3", "not followed by two hex digits"),
+            ("a%+1", "not followed by two hex digits"),
             ("%FF", "not valid UTF-8"),
         ] {
             let Seen::Unreadable(why) = read(&format!("a/providers/{url}")) else {
