@@ -132,10 +132,12 @@ fn watch_on_an_unreadable_znode_is_consumed_without_an_event() {
     let mut fixture = Fixture::new();
     let (a, b) = (fixture.session(), fixture.session());
     fixture.send(a, request(1, OpCode::Exists, get("/x", true)));
+    assert_eq!(fixture.replies(a), [(1, ErrorCode::NoNode.number())]);
+    assert!(!fixture.watches.is_empty());
     let acl = [Acl { perms: perms::ALL, id: wire::Id::new("ip", "10.0.0.9") }];
     fixture.send(b, request(1, OpCode::Create, create_with("/x", b"", 0, &acl)));
     fixture.deliver_all();
-    fixture.got(a);
+    assert_eq!(fixture.replies(b), [(1, 0)]);
     assert_eq!(fixture.got(a), []);
     assert!(fixture.watches.is_empty());
 }
