@@ -48,7 +48,7 @@ pub(crate) struct DiskLedger<D: Disk> {
     journal: Recorder<D>,
     chores: Helper<Chore<D>, ChoreDone<D::File>>,
     syncs: Helper<SyncJob<D::File>, SyncDone<D::File>>,
-    /// A background job's error that was fatal for the journal. The next commit returns this error.
+    /// A background job's error that was fatal for the journal. See [`DiskLedger::check_chores`].
     chore_error: Option<Error>,
     /// Whether commits are waiting because the process or the system is out of file descriptors.
     /// This flag ensures that the shortage is logged only once, not on every attempt.
@@ -142,6 +142,12 @@ impl<D: Disk> DiskLedger<D> {
         }
     }
 
+    /// Returns the error of a background job that has poisoned the journal. Every use of the
+    /// journal checks this first, because the journal's own error does not name the cause.
+    fn check_chores(&mut self) -> Result<(), Error> {
+        self.chore_error.take().map_or(Ok(()), Err)
+    }
+
     /// If the log needs a new file now and one is being preallocated, waits for that file. Creating
     /// another file would take just as long, and use twice the space.
     fn await_space(&mut self) {
@@ -188,20 +194,20 @@ where
             self.await_space();
             self.take_results();
         }
+        self.check_chores()?;
         self.journal.perform(output)
     }
 
     fn install(&mut self, tree: &Tree, options: SnapshotOptions) -> Result<(), Error> {
         self.await_space();
         self.take_results();
+        self.check_chores()?;
         self.journal.install(tree, options)
     }
 
     fn commit(&mut self) -> Result<Progress, Error> {
-        if let Some(error) = self.chore_error.take() {
-            return Err(error);
-        }
         self.await_space();
+        self.check_chores()?;
         let progress = self.journal.commit();
         self.look_ahead();
         self.defer_if_out_of_files(progress)
@@ -209,6 +215,7 @@ where
 
     fn begin_commit(&mut self) -> Result<Progress, Error> {
         self.await_space();
+        self.check_chores()?;
         let job = match self.journal.begin_sync() {
             Ok(Some(job)) => job,
             Ok(None) => {
@@ -257,6 +264,33 @@ impl<D: Disk> Drop for DiskLedger<D> {
         }
         if let Err(error) = self.journal.close() {
             tracing::debug!(%error, "unused preallocated space will be released at the next start");
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{DiskLedger, Ledger};
+    use node::{Output, Recorder};
+    use storage::{Error, LogOptions, StdDisk, TxnLog};
+
+    #[test]
+    fn the_next_write_or_commit_reports_why_a_background_job_failed() {
+        type Operation = fn(&mut dyn Ledger) -> Option<Error>;
+        let operations: [(&str, Operation); 3] = [
+            ("perform", |ledger| ledger.perform(Output::Roll).err()),
+            ("commit", |ledger| ledger.commit().err()),
+            ("begin_commit", |ledger| ledger.begin_commit().err()),
+        ];
+        for (name, operation) in operations {
+            let dir = tempfile::tempdir().unwrap();
+            let options = LogOptions { preallocation: 0, ..LogOptions::default() };
+            let journal = Recorder::new(TxnLog::new(StdDisk, dir.path(), options));
+            let mut ledger = DiskLedger::start(StdDisk, journal).unwrap();
+            let source = std::io::Error::other("cannot remove");
+            ledger.chore_error = Some(Error::Io { path: "segment".into(), source });
+            let error = operation(&mut ledger).map(|error| error.to_string());
+            assert_eq!(error.as_deref(), Some("segment: cannot remove"), "{name}");
         }
     }
 }
