@@ -146,7 +146,7 @@ pub struct Listen {
     /// The TCP port; 0 selects any free port.
     pub port: u16,
     /// The listen backlog: how many connections the OS queues until the server accepts them
-    /// (`clientPortListenBacklog`). `None` uses the system's limit.
+    /// (`clientPortListenBacklog`). `None` uses the server's default.
     pub backlog: Option<u32>,
     /// Whether TCP keepalive is enabled on client connections.
     pub tcp_keepalive: bool,

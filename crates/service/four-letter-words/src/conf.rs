@@ -32,7 +32,7 @@ pub struct Conf {
     pub min_session_timeout_ms: i64,
     /// The maximum session timeout, in ms.
     pub max_session_timeout_ms: i64,
-    /// The listen backlog; -1 for the system default.
+    /// The listen backlog; -1 for the server's default.
     pub client_port_listen_backlog: i64,
     /// `myid`; 0 for a standalone server.
     pub server_id: u64,

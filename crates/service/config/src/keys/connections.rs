@@ -11,7 +11,7 @@ pub(super) const ROWS: &[Key] = keys! {
     Own "clientPortAddress" Address, Is("0.0.0.0"), Honoured,
         "Address on which clients are served; needs clientPort";
     Own "clientPortListenBacklog" any_int(Count), Is("-1"), Honoured,
-        "Listen backlog; less than 1 uses the system's limit";
+        "Listen backlog; less than 1 means 1024";
     Own "tickTime" int(1, Milliseconds), Is("3000"), Honoured, "Base unit of time";
     Own "minSessionTimeout" int(-1, Milliseconds), Derived("2 x tickTime"), Honoured,
         "Shortest session timeout that is granted; -1 is the default";

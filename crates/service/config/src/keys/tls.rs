@@ -84,7 +84,7 @@ pub(super) const CLIENTS: &[Key] = keys! {
     Property "client.certReload" LenientBool, Is("false"), Honoured,
         "Reloads changed certificates at runtime";
     Property "netty.server.outstandingHandshake.limit" any_int(Count), Is("-1"), Honoured,
-        "Maximum concurrent TLS handshakes; 0 or less is no limit";
+        "Maximum concurrent TLS handshakes; 0 or less means 4096";
     Property "netty.server.earlyDropSecureConnectionHandshakes" LenientBool, Is("false"), Honoured,
         "Drops TLS handshakes while not serving";
     Property "X509AuthenticationProvider.superUser" Text, Unset, Honoured,

@@ -14,7 +14,7 @@ pub struct Tls {
     /// The certificates for clients (`ssl.*`).
     pub clients: Certificates,
     /// The maximum number of client handshakes in progress. Further connections are closed
-    /// (`netty.server.outstandingHandshake.limit`).
+    /// (`netty.server.outstandingHandshake.limit`). `None` uses the server's default.
     pub handshakes_max: Option<u32>,
     /// Whether a server without a leader rejects clients before the handshake instead of after it
     /// (`netty.server.earlyDropSecureConnectionHandshakes`).
