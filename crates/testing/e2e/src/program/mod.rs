@@ -303,8 +303,8 @@ impl Step {
 }
 
 impl Program {
-    /// The number of requests in the program. Each `Connect`, `Word` and `Stray` step counts as one
-    /// request.
+    /// The number of requests in the program. Each `Connect`, `Garbage`, `Stray` and `Word` step
+    /// counts as one request.
     #[must_use]
     pub fn request_count(&self) -> usize {
         let own = |step: &Step| {
