@@ -383,7 +383,7 @@ impl<'a> Target<'a> {
     }
 
     fn builder(&mut self) -> &mut TreeBuilder {
-        self.builder.get_or_insert_with(|| TreeBuilder::new(self.config))
+        self.builder.get_or_insert_with(|| TreeBuilder::bulk(self.config))
     }
 
     fn finish(self) -> (Tree, Vec<(Zxid, Item)>) {
@@ -418,6 +418,14 @@ impl Restore for Target<'_> {
 
     fn node(&mut self, node: &NodeRecord<'_>) -> Result<(), Self::Error> {
         self.builder().node(node)
+    }
+
+    fn digest_function(&self) -> fn(&NodeRecord<'_>) -> u32 {
+        |node| tree::digest_of(&node.path, node.data, &node.stat)
+    }
+
+    fn node_with_digest(&mut self, node: &NodeRecord<'_>, digest: u32) -> Result<(), Self::Error> {
+        self.builder().node_with_digest(node, digest)
     }
 
     fn snapshot_done(&mut self, zxid: Zxid, trailer: &SnapshotTrailer) -> Result<(), Self::Error> {

@@ -11,7 +11,7 @@ use rustc_hash::FxHasher;
 use std::hash::Hasher;
 
 /// The number of tables. An empty table takes 32 bytes.
-const SHARDS: usize = 4096;
+pub(crate) const SHARDS: usize = 4096;
 /// A table shrinks when less than `1 / SPARSE` of its capacity is in use.
 const SPARSE: usize = 8;
 
@@ -77,6 +77,7 @@ pub(crate) fn hash(parent: u32, name: &[u8]) -> u64 {
     mixed ^ (mixed >> 29)
 }
 
-const fn shard(hash: u64) -> usize {
+/// The number of the table for a hash.
+pub(crate) const fn shard(hash: u64) -> usize {
     (hash >> 36) as usize % SHARDS
 }

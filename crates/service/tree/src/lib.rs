@@ -36,6 +36,7 @@ mod reverse;
 mod settings;
 mod slab;
 mod tree;
+mod unindexed;
 mod usage;
 mod walk;
 

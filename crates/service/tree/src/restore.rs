@@ -4,10 +4,12 @@
 //! log gives such nodes their ACLs; until then the nodes grant no permissions. Source: ZooKeeper's
 //! `DataTree`.
 
+use crate::foresight::Foreseen;
 use crate::nodes::{Nodes, ROOT};
 use crate::partial::Partial;
 use crate::settings::SETTINGS_ACL_ID;
-use crate::tree::{Config, Tree, data_size};
+use crate::tree::{Config, NodeIndex, Tree, data_size};
+use crate::unindexed::{Twin, Unindexed};
 use crate::{acl_cache, index, quota};
 use base::{SessionId, Zxid};
 use rustc_hash::FxHashMap;
@@ -27,34 +29,40 @@ pub enum RestoreError {
     NoRoot,
 }
 
-/// The number of nodes that are added to the index together.
-const UNINDEXED_MAX: usize = 256;
-
 /// A tree that is being restored. After an error it must be discarded.
 pub struct TreeBuilder {
     tree: Tree,
     has_root: bool,
     /// ACL slots by their ids in the snapshot. Used for lookups only, never iterated.
     acls: FxHashMap<i64, u32>,
-    /// The parent of the last node, which is usually also the parent of the next.
-    parent: (String, u32),
-    /// The nodes that are not in the index yet, with their hashes. They are added in batches: in a
-    /// large tree each addition misses the CPU cache, and the processor can overlap these misses
-    /// only in a tight loop.
-    unindexed: Vec<(u64, u32)>,
+    /// The path of the last node in `branch`.
+    path: String,
+    /// The last node and its known ancestors, starting with the root. Each has the length of its
+    /// path, which is a prefix of `path`.
+    branch: Vec<(usize, u32)>,
+    unindexed: Unindexed,
 }
 
 impl TreeBuilder {
-    /// An empty builder.
+    /// An empty builder whose calls take only a short time, even if the tree is large. It suits a
+    /// member that must respond to other members meanwhile.
     #[must_use]
     pub fn new(config: Config) -> TreeBuilder {
         TreeBuilder {
             tree: Tree::bare(config),
             has_root: false,
             acls: FxHashMap::default(),
-            parent: (String::new(), ROOT),
-            unindexed: Vec::new(),
+            path: String::new(),
+            branch: vec![(0, ROOT)],
+            unindexed: Unindexed::bounded(),
         }
+    }
+
+    /// An empty builder that needs less time in total. In exchange, one call, usually
+    /// [`TreeBuilder::finish`], indexes all nodes.
+    #[must_use]
+    pub fn bulk(config: Config) -> TreeBuilder {
+        TreeBuilder { unindexed: Unindexed::unbounded(), ..TreeBuilder::new(config) }
     }
 
     /// Adds a session, with its timeout in ms.
@@ -80,6 +88,23 @@ impl TreeBuilder {
     /// If the node's parent has not been added, or a node was added twice. A duplicate may be
     /// reported only by a later call, or by [`TreeBuilder::finish`].
     pub fn node(&mut self, node: &NodeRecord<'_>) -> Result<(), RestoreError> {
+        self.add(node, None)
+    }
+
+    /// Like [`TreeBuilder::node`], for a caller that has computed [`digest_of`](crate::digest_of)
+    /// the node, for example on another thread.
+    ///
+    /// # Errors
+    /// As for [`TreeBuilder::node`].
+    pub fn node_with_digest(
+        &mut self,
+        node: &NodeRecord<'_>,
+        digest: u32,
+    ) -> Result<(), RestoreError> {
+        self.add(node, Some(Foreseen { hint: None, digest }))
+    }
+
+    fn add(&mut self, node: &NodeRecord<'_>, digest: Option<Foreseen>) -> Result<(), RestoreError> {
         let path = &*node.path;
         if path.is_empty() {
             return self.root(node);
@@ -89,44 +114,45 @@ impl TreeBuilder {
             return Err(missing());
         }
         let (parent_path, name) = wire::parent_and_name(path).ok_or_else(missing)?;
-        let has_other_parent = self.parent.0 != parent_path;
-        if has_other_parent || self.unindexed.len() >= UNINDEXED_MAX {
-            self.update_index()?;
-        }
-        if has_other_parent {
-            let parent = self.tree.nodes.find_parent(parent_path).ok_or_else(missing)?;
-            parent_path.clone_into(&mut self.parent.0);
-            self.parent.1 = parent;
-        }
-        let parent = self.parent.1;
+        let parent = self.return_to(parent_path)?.ok_or_else(missing)?;
         if path == "/" {
             return Err(RestoreError::Duplicate(path.to_owned()));
         }
         let acl = self.acl_slot(node.acl_id);
-        let linked = self.tree.link((parent, name), path, node.data, acl, &node.stat, None);
-        self.unindexed.push((index::hash(parent, name.as_bytes()), linked));
-        Ok(())
+        let linked = self.tree.link((parent, name), path, node.data, acl, &node.stat, digest);
+        self.path.push_str(&path[parent_path.len()..]);
+        self.branch.push((path.len(), linked));
+        let hash = index::hash(parent, name.as_bytes());
+        let queued = self.unindexed.push(&mut self.tree.nodes, hash, linked);
+        queued.map_err(|twin| self.duplicate(&twin))
+    }
+
+    /// Finds the node at `path`, and makes it the end of the current branch. Snapshots list nodes
+    /// in pre-order, so a parent is almost always on that branch. Only another order needs the
+    /// index.
+    fn return_to(&mut self, path: &str) -> Result<Option<u32>, RestoreError> {
+        let depth = self.branch.iter().rposition(|&(len, _)| len <= path.len());
+        let depth = depth.expect("the branch begins with the root");
+        let (len, node) = self.branch[depth];
+        if self.path[..len] == *path {
+            self.branch.truncate(depth + 1);
+            self.path.truncate(len);
+            return Ok(Some(node));
+        }
+        self.update_index()?;
+        let Some(node) = self.tree.nodes.find_parent(path) else { return Ok(None) };
+        self.branch.truncate(1);
+        self.branch.push((path.len(), node));
+        path.clone_into(&mut self.path);
+        Ok(Some(node))
     }
 
     fn update_index(&mut self) -> Result<(), RestoreError> {
-        let nodes = &mut self.tree.nodes;
-        // The first pass almost never finds a duplicate. It serves to load the index entries into
-        // the CPU cache for the second pass.
-        let twin = self.unindexed.iter().position(|&(hash, node)| nodes.has_twin(hash, node));
-        let twin = twin.or_else(|| {
-            self.unindexed.iter().position(|&(hash, node)| {
-                let has_twin = nodes.has_twin(hash, node);
-                nodes.add_to_index(hash, node);
-                has_twin
-            })
-        });
-        if let Some(twin) = twin {
-            let mut path = String::new();
-            nodes.push_path(self.unindexed[twin].1, &mut path);
-            return Err(RestoreError::Duplicate(path));
-        }
-        self.unindexed.clear();
-        Ok(())
+        self.unindexed.flush(&mut self.tree.nodes).map_err(|twin| self.duplicate(&twin))
+    }
+
+    fn duplicate(&self, twin: &Twin) -> RestoreError {
+        RestoreError::Duplicate(self.tree.path(NodeIndex(twin.0)))
     }
 
     /// The tree, as of `last_zxid`.

@@ -7,8 +7,8 @@ use base::Zxid;
 use std::path::Path;
 use storage::simulated::SimulatedDisk;
 use storage::{Disk, Outcome, RecoveryOptions};
-use tree::Tree;
-use wire::{TxnDigest, TxnRecord};
+use tree::{Tree, TreeBuilder};
+use wire::{NodeRecord, StatPersisted, TxnDigest, TxnRecord};
 
 const RECENT: RecentLimits = RecentLimits { entries: 500, bytes: 1 << 20 };
 
@@ -166,4 +166,29 @@ fn the_log_is_not_read_across_a_gap_that_a_snapshot_reveals() {
     SnapshotTask::take(disk.clone(), &dirs().snapshots(), &tree, SNAPSHOT).unwrap();
     assert_eq!(read(&disk, 2), [0; 0], "it was sent a state, and has no log of 4 to 7");
     assert_eq!(read(&disk, next_epoch), [next_epoch]);
+}
+
+/// A second thread reads most of this snapshot, and computes the digests.
+#[test]
+fn a_large_snapshot_gives_the_same_tree() {
+    let mut builder = TreeBuilder::new(CONFIG);
+    let children = (0..20_000).map(|n| format!("/{n}"));
+    for (n, path) in (0..).zip([String::new()].into_iter().chain(children)) {
+        let data = [None, Some(&b""[..]), Some(path.as_bytes()), Some(&[7; 300])][n as usize % 4];
+        let stat = StatPersisted { mzxid: n.into(), cversion: n % 3, ..StatPersisted::default() };
+        builder.node(&NodeRecord { path: path.as_str().into(), data, acl_id: -1, stat }).unwrap();
+    }
+    let tree = builder.finish(Zxid(1)).unwrap();
+    let disk = SimulatedDisk::default();
+    durable(&disk);
+    SnapshotTask::take(disk.clone(), &dirs().snapshots(), &tree, SNAPSHOT).unwrap();
+    let recovered = recover(&disk).ok().unwrap().tree;
+    assert_eq!((recovered.node_count(), recovered.digest()), (tree.node_count(), tree.digest()));
+    for path in (0..20_000).map(|n| format!("/{n}")) {
+        let [old, new] = [&tree, &recovered].map(|tree| {
+            let node = tree.find(&path).unwrap();
+            (tree.data(node), tree.stat(node))
+        });
+        assert_eq!(new, old, "{path}");
+    }
 }

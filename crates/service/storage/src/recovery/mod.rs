@@ -9,6 +9,7 @@
 //! Recovery deviates from ZooKeeper only by being stricter. It fails immediately if transactions
 //! are missing, either between the snapshot and the log or within an epoch.
 
+mod read_ahead;
 mod restore;
 #[cfg(test)]
 mod tests;

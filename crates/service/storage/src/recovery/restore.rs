@@ -1,6 +1,6 @@
 //! The visitor trait and the two passes that feed it: a snapshot, then the log.
 
-use super::{Recovery, repair};
+use super::{Recovery, read_ahead, repair};
 use crate::directories::remove_durably;
 use crate::error::At;
 use crate::log::{Finding, LogReader, LogRecord, ReadOptions, Tail, settle, trim};
@@ -50,6 +50,21 @@ pub trait Restore {
     /// # Errors
     /// An error rejects this snapshot. Return an error if the node's parent is missing.
     fn node(&mut self, node: &NodeRecord<'_>) -> Result<(), Self::Error>;
+
+    /// The function that computes the digests for [`Restore::node_with_digest`]. It runs on the
+    /// thread that reads a large snapshot, which takes that work off the target's thread.
+    fn digest_function(&self) -> fn(&NodeRecord<'_>) -> u32 {
+        |_| 0
+    }
+
+    /// Called instead of [`Restore::node`] for most nodes of a large snapshot.
+    ///
+    /// # Errors
+    /// As for [`Restore::node`].
+    fn node_with_digest(&mut self, node: &NodeRecord<'_>, digest: u32) -> Result<(), Self::Error> {
+        let _ = digest;
+        self.node(node)
+    }
 
     /// Called once the snapshot has been read completely. The trailer holds a digest and a zxid:
     /// the tree must have that digest once the transaction with that zxid is applied. If that zxid
@@ -139,7 +154,7 @@ impl Restored {
 }
 
 /// Why a snapshot is skipped: its file is invalid, or the target rejected it.
-enum SkipReason<E> {
+pub(super) enum SkipReason<E> {
     Bad(Error),
     Refused(E),
 }
@@ -321,21 +336,36 @@ fn feed<D: Disk, R: Restore>(
 ) -> Result<(), SkipReason<R::Error>> {
     let mut reader = SnapshotReader::open(disk, &snapshot.path, snapshot.compression)
         .map_err(SkipReason::Bad)?;
-    while let Some(item) = reader.next_item().map_err(SkipReason::Bad)? {
-        match item {
+    let mut trailer = feed_items(&mut reader, target)?;
+    if trailer.end() > end.or(trailer.end()) {
+        let (path, at) = (snapshot.path.clone(), end.unwrap_or_default());
+        return Err(SkipReason::Bad(Error::TooLate { path, at }));
+    }
+    trailer.digest = trailer.digest.filter(|digest| digest.zxid >= snapshot.zxid);
+    target.snapshot_done(snapshot.zxid, &trailer).map_err(SkipReason::Refused)
+}
+
+/// Feeds the sessions, ACLs and nodes to the target, and returns the trailer.
+fn feed_items<D: Disk, R: Restore>(
+    reader: &mut SnapshotReader<D>,
+    target: &mut R,
+) -> Result<SnapshotTrailer, SkipReason<R::Error>> {
+    let mut nodes = 0;
+    loop {
+        match reader.next_item().map_err(SkipReason::Bad)?.expect("the last item is the end") {
             SnapshotItem::Session(session, timeout_ms) => target.session(session, timeout_ms),
             SnapshotItem::Acl(id, acl) => target.acl(id, &acl),
-            SnapshotItem::Node(node) => target.node(&node),
-            SnapshotItem::End(trailer) if trailer.end() > end.or(trailer.end()) => {
-                let (path, at) = (snapshot.path.clone(), end.unwrap_or_default());
-                return Err(SkipReason::Bad(Error::TooLate { path, at }));
+            SnapshotItem::Node(node) => {
+                nodes += 1;
+                target.node(&node)
             }
-            SnapshotItem::End(mut trailer) => {
-                trailer.digest = trailer.digest.filter(|digest| digest.zxid >= snapshot.zxid);
-                target.snapshot_done(snapshot.zxid, &trailer)
-            }
+            SnapshotItem::End(trailer) => return Ok(trailer),
         }
         .map_err(SkipReason::Refused)?;
+        if nodes == read_ahead::NODES_BEFORE_THREAD
+            && let Some(trailer) = read_ahead::feed_nodes(reader, target)?
+        {
+            return Ok(trailer);
+        }
     }
-    Ok(())
 }

@@ -1,5 +1,6 @@
 //! Tests the startup rules, and recovery from thousands of simulated crashes.
 
+use super::read_ahead::NODES_BEFORE_THREAD;
 use super::{Begin, Outcome, Recovery, RecoveryOptions, RestoreError, Restored};
 use crate::simulated::{MetadataMode, Operation, SimulatedDisk};
 use crate::testing::{
@@ -96,6 +97,30 @@ fn an_invalid_snapshot_falls_back_to_an_older_one() {
     // A read error does not mean that a snapshot is invalid.
     disk.fail_after(Operation::Read, 4);
     assert!(matches!(storage_error(recover(&disk)), Error::Io { .. }));
+}
+
+/// A second thread reads most of these snapshots.
+#[test]
+fn a_large_snapshot_is_restored_in_order_and_skipped_if_invalid() {
+    let children = (0..3 * NODES_BEFORE_THREAD).map(|n| format!("/{n}"));
+    let paths = Vec::from_iter([String::new()].into_iter().chain(children));
+    let mut paths = Vec::from_iter(paths.iter().map(String::as_str));
+    let disk = disk();
+    write_one_by_one(&disk, 1..=5);
+    snapshot(&disk, 2, &paths);
+    snapshot(&disk, 3, &paths);
+    assert!(disk.flip_bit(&in_dir("snapshot.3"), 8 * 3_000_000));
+    let valid = std::mem::replace(&mut paths[NODES_BEFORE_THREAD + 1], "/lost/orphan");
+    snapshot(&disk, 4, &paths);
+    paths[NODES_BEFORE_THREAD + 1] = valid;
+
+    let (restored, fed) = recover(&disk).unwrap();
+    assert!(fed.paths == paths, "the nodes differ");
+    assert_eq!((restored.snapshot, fed.txns), (Some(Zxid(2)), vec![3, 4, 5]));
+    assert_eq!(fed.done.unwrap().1.last_zxid, Some(Zxid(2)));
+    let [(_, orphan), (_, flipped)] = &restored.skipped_snapshots[..] else { panic!() };
+    assert!(matches!(orphan, Error::Corrupt { damage: Damage::Malformed, offset: 0, .. }));
+    assert!(matches!(flipped, Error::Corrupt { offset: 2_900_000.., .. }), "{flipped}");
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use super::model::{Kind, List, Op};
 use super::{apply, create, create_as, text, tree};
 use crate::{Config, RestoreError, Tree, TreeBuilder, Walk};
-use base::Zxid;
+use base::{Rng, Zxid};
 use jute::{Encode, Reader};
 use wire::{Acl, NodeRecord, StatPersisted, perms};
 
@@ -27,20 +27,56 @@ fn malformed_snapshot_is_rejected() {
     assert_eq!(empty.err(), Some(RestoreError::NoRoot));
 }
 
+/// Builds a tree with each kind of builder.
+fn build_both(paths: &[String]) -> [Result<Tree, RestoreError>; 2] {
+    [TreeBuilder::new, TreeBuilder::bulk].map(|new| {
+        let mut builder = new(Config::default());
+        paths.iter().try_for_each(|path| builder.node(&node(path, -1)))?;
+        builder.finish(Zxid(1))
+    })
+}
+
 /// The two duplicate nodes are in the same batch of index updates in some cases, and in different
 /// batches in others.
 #[test]
 fn a_duplicate_is_found_at_any_distance() {
-    for (between, after) in [(0, 0), (0, 600), (255, 0), (256, 1), (600, 0), (600, 600)] {
+    for (between, after) in [(0, 0), (0, 20_000), (600, 0), (20_000, 0), (20_000, 20_000)] {
         let others = |range: std::ops::Range<i32>| range.map(|n| format!("/a/{n}"));
         let paths = (["", "/a", "/a/twin"].map(str::to_owned).into_iter())
             .chain(others(0..between))
             .chain(["/a/twin".to_owned()])
             .chain(others(between..between + after));
-        let mut builder = TreeBuilder::new(Config::default());
-        let added = { paths }.try_for_each(|path| builder.node(&node(&path, -1)));
-        let error = added.and_then(|()| builder.finish(Zxid(1))).err();
-        assert_eq!(error, Some(RestoreError::Duplicate("/a/twin".into())), "{between}, {after}");
+        for built in build_both(&Vec::from_iter(paths)) {
+            let expected = RestoreError::Duplicate("/a/twin".into());
+            assert_eq!(built.err(), Some(expected), "{between}, {after}");
+        }
+    }
+}
+
+/// The names are prefixes of each other, and have different lengths in bytes and characters.
+#[test]
+fn any_order_with_parents_first_gives_the_same_tree() {
+    let children = |parent: &str| ["a", "aa", "b", "é"].map(|name| format!("{parent}/{name}"));
+    for seed in 0..50 {
+        let mut rng = Rng::new(seed);
+        let (mut paths, mut ready) = (Vec::new(), vec![String::new()]);
+        while !ready.is_empty() {
+            // Taking the last path gives pre-order, and any other path deviates from it.
+            let back = if rng.below(50) < seed { rng.below(ready.len() as u64) } else { 0 };
+            let path = ready.remove(ready.len() - 1 - back as usize);
+            if path.matches('/').count() < 4 {
+                ready.extend(children(&path));
+            }
+            paths.push(path);
+        }
+        for built in build_both(&paths) {
+            let tree = built.unwrap();
+            assert_eq!(tree.node_count(), paths.len() + 1, "seed {seed}");
+            for path in &paths[1..] {
+                let found = tree.find(path).map(|node| tree.path(node));
+                assert_eq!(found.as_ref(), Some(path), "seed {seed}");
+            }
+        }
     }
 }
 

@@ -1,0 +1,137 @@
+//! Reads the nodes of a large snapshot on a second thread.
+//!
+//! That thread reads, decompresses, verifies and decodes the file, and computes the nodes' digests.
+//! This is about half of the work of loading a tree. The calling thread only builds the tree.
+//!
+//! Guarantee: the target gets the same nodes, and the caller the same error, as with one thread.
+
+use super::restore::{Restore, SkipReason};
+use crate::snapshot::{SnapshotItem, SnapshotReader, SnapshotTrailer};
+use crate::{Disk, Error};
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::thread;
+use wire::{NodeRecord, StatPersisted};
+
+/// Consecutive nodes of a snapshot.
+#[derive(Default)]
+struct Batch {
+    /// The nodes' paths, concatenated.
+    paths: String,
+    /// The nodes' data, concatenated.
+    data: Vec<u8>,
+    nodes: Vec<Decoded>,
+    /// What follows the last node, if it is not another node.
+    end: Option<Result<SnapshotTrailer, Error>>,
+}
+
+struct Decoded {
+    path_len: usize,
+    /// `None` is null.
+    data_len: Option<usize>,
+    acl_id: i64,
+    stat: StatPersisted,
+    digest: u32,
+}
+
+/// Feeds the remaining nodes to `target`, and returns the trailer. The reader must have returned a
+/// node already. Returns `None`, and has read nothing, if no thread can be started.
+pub(super) fn feed_nodes<D: Disk, R: Restore>(
+    reader: &mut SnapshotReader<D>,
+    target: &mut R,
+) -> Result<Option<SnapshotTrailer>, SkipReason<R::Error>> {
+    let digest_of = target.digest_function();
+    thread::scope(|scope| {
+        // Both channels close when this closure returns, which ends the thread.
+        let ((to_reader, empty), (to_target, full)) = (channel(), channel());
+        let read = move || read(reader, digest_of, &empty, &to_target);
+        let thread = thread::Builder::new().name("snapshot-read".to_owned());
+        if thread.spawn_scoped(scope, read).is_err() {
+            return Ok(None);
+        }
+        // A send fails only if the thread has reached the end, and needs no more batches.
+        let recycle = |batch| drop(to_reader.send(batch));
+        (0..BATCHES).for_each(|_| recycle(Batch::default()));
+        loop {
+            let mut batch: Batch = full.recv().expect("the thread sends an end, unless it panics");
+            batch.feed(target).map_err(SkipReason::Refused)?;
+            match batch.end.take() {
+                Some(end) => return end.map(Some).map_err(SkipReason::Bad),
+                None => recycle(batch),
+            }
+        }
+    })
+}
+
+fn read<D: Disk>(
+    reader: &mut SnapshotReader<D>,
+    digest_of: fn(&NodeRecord<'_>) -> u32,
+    empty: &Receiver<Batch>,
+    full: &Sender<Batch>,
+) {
+    for mut batch in empty {
+        batch.refill(reader, digest_of);
+        let is_last = batch.end.is_some();
+        if full.send(batch).is_err() || is_last {
+            return;
+        }
+    }
+}
+
+impl Batch {
+    fn refill<D: Disk>(
+        &mut self,
+        reader: &mut SnapshotReader<D>,
+        digest_of: fn(&NodeRecord<'_>) -> u32,
+    ) {
+        self.paths.clear();
+        self.data.clear();
+        self.nodes.clear();
+        while self.end.is_none()
+            && self.nodes.len() < BATCH_NODES_MAX
+            && self.paths.len() + self.data.len() < BATCH_BYTES_MAX
+        {
+            match reader.next_item() {
+                Ok(Some(SnapshotItem::Node(node))) => self.push(&node, digest_of(&node)),
+                Ok(Some(SnapshotItem::End(trailer))) => self.end = Some(Ok(trailer)),
+                Err(error) => self.end = Some(Err(error)),
+                Ok(Some(SnapshotItem::Session(..) | SnapshotItem::Acl(..)) | None) => {
+                    unreachable!("a node is followed by a node or by the end")
+                }
+            }
+        }
+    }
+
+    fn push(&mut self, node: &NodeRecord<'_>, digest: u32) {
+        self.paths.push_str(&node.path);
+        self.data.extend_from_slice(node.data.unwrap_or_default());
+        let (path_len, data_len) = (node.path.len(), node.data.map(<[u8]>::len));
+        self.nodes.push(Decoded {
+            path_len,
+            data_len,
+            acl_id: node.acl_id,
+            stat: node.stat,
+            digest,
+        });
+    }
+
+    fn feed<R: Restore>(&self, target: &mut R) -> Result<(), R::Error> {
+        let (mut paths, mut bytes) = (self.paths.as_str(), self.data.as_slice());
+        for &Decoded { path_len, data_len, acl_id, stat, digest } in &self.nodes {
+            let (path, data);
+            (path, paths) = paths.split_at(path_len);
+            (data, bytes) = bytes.split_at(data_len.unwrap_or(0));
+            let node = NodeRecord { path: path.into(), data: data_len.map(|_| data), acl_id, stat };
+            target.node_with_digest(&node, digest)?;
+        }
+        Ok(())
+    }
+}
+
+/// The number of nodes that the calling thread reads by itself. A smaller snapshot loads in a few
+/// milliseconds. The simulators stay far below this number, so they never start a thread.
+pub(super) const NODES_BEFORE_THREAD: usize = 16_384;
+/// How many batches the reading thread may be ahead.
+const BATCHES: usize = 8;
+const BATCH_NODES_MAX: usize = 2_048;
+/// A batch ends with the node that reaches this size of paths and data.
+const BATCH_BYTES_MAX: usize = 512 << 10;

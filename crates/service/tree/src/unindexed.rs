@@ -1,0 +1,70 @@
+//! The nodes that a [`TreeBuilder`](crate::TreeBuilder) has linked, but not yet added to the index.
+//!
+//! In a large tree, each addition to the index misses the CPU cache and the TLB. So the nodes wait
+//! here, grouped by the part of the index that they belong to, and a whole group is added at once.
+
+use crate::index::{self, SHARDS};
+use crate::nodes::Nodes;
+
+/// The number of groups. With ten million nodes, the tables of one group take 2.4 MB.
+const GROUPS: usize = 64;
+/// The number of nodes whose cache misses the processor is given the chance to overlap.
+const RUN: usize = 256;
+
+/// A node whose parent already has a child with the same name.
+pub(crate) struct Twin(pub(crate) u32);
+
+/// The waiting nodes, with their hashes.
+pub(crate) struct Unindexed {
+    groups: [Vec<(u64, u32)>; GROUPS],
+    /// A group is added to the index when it reaches this size.
+    group_len_max: usize,
+}
+
+impl Unindexed {
+    /// Keeps the groups small, so that no call takes longer than a few milliseconds.
+    pub(crate) fn bounded() -> Unindexed {
+        Unindexed { groups: [const { Vec::new() }; GROUPS], group_len_max: RUN }
+    }
+
+    /// Keeps all nodes until [`Unindexed::flush`]. That is fastest, because each table of the index
+    /// is then built while it is in the cache.
+    pub(crate) fn unbounded() -> Unindexed {
+        Unindexed { group_len_max: usize::MAX, ..Unindexed::bounded() }
+    }
+
+    /// Queues a linked node. `hash` is [`index::hash`] of its parent and name.
+    #[inline]
+    pub(crate) fn push(&mut self, nodes: &mut Nodes, hash: u64, node: u32) -> Result<(), Twin> {
+        let group = &mut self.groups[index::shard(hash) / (SHARDS / GROUPS)];
+        group.push((hash, node));
+        if group.len() >= self.group_len_max {
+            add(nodes, group)?;
+            group.clear();
+        }
+        Ok(())
+    }
+
+    /// Adds all waiting nodes to the index. Each group is freed at once, so that the next group's
+    /// tables can use its memory.
+    pub(crate) fn flush(&mut self, nodes: &mut Nodes) -> Result<(), Twin> {
+        self.groups.iter_mut().try_for_each(|group| add(nodes, &std::mem::take(group)))
+    }
+}
+
+fn add(nodes: &mut Nodes, group: &[(u64, u32)]) -> Result<(), Twin> {
+    for run in group.chunks(RUN) {
+        // The first pass almost never finds a twin. It loads the index entries into the CPU cache
+        // for the second pass.
+        if let Some(&(_, twin)) = run.iter().find(|&&(hash, node)| nodes.has_twin(hash, node)) {
+            return Err(Twin(twin));
+        }
+        for &(hash, node) in run {
+            if nodes.has_twin(hash, node) {
+                return Err(Twin(node));
+            }
+            nodes.add_to_index(hash, node);
+        }
+    }
+    Ok(())
+}
