@@ -402,6 +402,7 @@ impl Tree {
         new as i64 - old as i64
     }
 
+    #[inline(always)] // the call would cost as much as the body
     fn report(
         &self,
         event: EventType,

@@ -84,7 +84,7 @@ impl Blobs {
     }
 
     /// The stored owner of the blob at `place`; 0 for plain nodes.
-    #[inline]
+    #[inline(always)] // the call would cost as much as the body
     pub(crate) fn owner(&self, place: u32) -> i64 {
         let bytes = self.slot(place);
         let (flagged, at) = read_varint(bytes);
@@ -180,7 +180,7 @@ impl Blobs {
         self.chunks[(place >> SLOT_BITS) as usize].class
     }
 
-    #[inline]
+    #[inline(always)] // the call would cost as much as the body
     fn slot(&self, place: u32) -> &[u8] {
         if place & LARGE != 0 {
             return &self.large[(place & !LARGE) as usize];

@@ -38,6 +38,7 @@ impl Tree {
     /// Adds a node at an unused path, and updates the links, the digest, the owner indexes and the
     /// size. The node is not added to the name index. Only a `TreeBuilder` calls this directly; it
     /// adds the node to that index later.
+    #[inline(always)] // as for `insert_at`
     pub(crate) fn link(
         &mut self,
         (parent, name): (u32, &str),

@@ -136,6 +136,7 @@ impl Nodes {
         }
     }
 
+    #[inline(always)] // the call would cost as much as the body
     pub(crate) fn family_mut(&mut self, node: u32) -> Option<&mut Family> {
         match self.records[node].family {
             NONE => None,

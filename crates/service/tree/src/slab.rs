@@ -87,11 +87,17 @@ impl Column {
     }
 
     /// Writes a value, and returns the previous one.
+    #[inline]
     pub(crate) fn replace(&mut self, place: u32, value: u32) -> u32 {
-        while self.chunks.len() <= place as usize / CHUNK {
-            self.chunks.push(vec![0; CHUNK].into_boxed_slice());
+        if self.chunks.len() <= place as usize / CHUNK {
+            self.grow_to(place);
         }
         let chunk = &mut self.chunks[place as usize / CHUNK];
         std::mem::replace(&mut chunk[place as usize % CHUNK], value)
+    }
+
+    #[cold]
+    fn grow_to(&mut self, place: u32) {
+        self.chunks.resize_with(place as usize / CHUNK + 1, || vec![0; CHUNK].into_boxed_slice());
     }
 }

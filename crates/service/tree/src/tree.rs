@@ -447,10 +447,15 @@ impl Tree {
     }
 
     /// Makes a node ready to have children.
+    #[inline]
     pub(crate) fn ensure_family(&mut self, node: u32, path: &str) {
-        if self.nodes.family(node).is_some() {
-            return;
+        if self.nodes.family(node).is_none() {
+            self.add_family(node, path);
         }
+    }
+
+    #[cold]
+    fn add_family(&mut self, node: u32, path: &str) {
         let prefix = if self.digests.enabled {
             DigestPrefix::new(path, self.nodes.blob(node).data).crc()
         } else {

@@ -42,8 +42,14 @@ impl Tree {
     /// Adds to the usage of the quota that `path` falls under.
     #[inline]
     pub(crate) fn use_quota(&mut self, path: &str, bytes: i64, count: i64) {
-        let Some(subject) = self.quotas.deepest(path) else { return };
-        let Some(stats) = self.nodes.find(&quota::stats_path(subject)) else { return };
+        if let Some(subject) = self.quotas.deepest(path) {
+            self.add_usage(&quota::stats_path(subject), bytes, count);
+        }
+    }
+
+    #[cold]
+    fn add_usage(&mut self, stats_path: &str, bytes: i64, count: i64) {
+        let Some(stats) = self.nodes.find(stats_path) else { return };
         let mut text = QuotaText::parse(self.nodes.blob(stats).data);
         text.count = text.count.wrapping_add(count);
         text.bytes = text.bytes.wrapping_add(bytes);

@@ -63,6 +63,7 @@ impl Keeper {
 
     /// Updates the tree and notifies the watchers. `is_own` is true if this member prepared the
     /// transaction and still has its pending changes.
+    #[inline(always)] // as for `answer_applied`
     pub(super) fn change(
         &mut self,
         section: &mut Section<'_>,
@@ -101,6 +102,7 @@ impl Keeper {
 
     /// Replies to the client that requested a transaction. If the transaction ends a session, that
     /// session's connection is closed after the reply.
+    #[inline(always)] // as for `answer_applied`
     pub(super) fn answer_and_end(
         &mut self,
         section: &mut Section<'_>,
@@ -224,6 +226,7 @@ impl Keeper {
         self.service.sessions.remove(session)?.connection
     }
 
+    #[inline(always)] // saves passing the arguments on for every write
     fn answer_applied(
         &mut self,
         section: &mut Section<'_>,

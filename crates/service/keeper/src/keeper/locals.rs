@@ -138,6 +138,7 @@ impl Service {
     }
 
     /// Whether the primary accepts this session's requests from `owner`.
+    #[inline(always)] // the call would cost as much as the body
     pub(super) fn admit(&mut self, session: SessionId, owner: Owner) -> Admission {
         let known = self.sessions.check(session, owner);
         if known == Err(ErrorCode::SessionExpired)
