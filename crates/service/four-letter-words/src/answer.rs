@@ -2,6 +2,7 @@
 //! needs.
 
 use base::{SessionId, Zxid};
+use std::fmt::{self, Display, Write};
 
 use crate::status::json;
 use crate::{
@@ -51,6 +52,11 @@ pub trait Source {
     fn reset_connections(&mut self);
     /// Resets the server's statistics: traffic, proposal sizes and metrics.
     fn reset_server(&mut self);
+    /// Called before each line of a response whose size grows with the number of connections,
+    /// sessions or watches. A server can let its other threads run. `line` counts from 0.
+    fn before_line(&self, line: usize) {
+        let _ = line;
+    }
 }
 
 /// The response to a word that the whitelist allows. `argument` holds the bytes that followed the
@@ -64,13 +70,13 @@ pub fn answer(word: Word, argument: &[u8], source: &mut impl Source) -> String {
     let number = argument.iter().fold(0, |number: i64, byte| number << 8 | i64::from(*byte));
     match word {
         Word::Conf => source.conf().to_string(),
-        Word::Cons => cons(&source.connections()),
+        Word::Cons => listing(source, Cons(source.connections())),
         Word::Crst => {
             source.reset_connections();
             "Connection stats reset.\n".to_owned()
         }
         Word::Dirs => source.directory_sizes().to_string(),
-        Word::Dump => source.dump().to_string(),
+        Word::Dump => listing(source, source.dump()),
         Word::Envi => source.environment().to_string(),
         Word::Gtmk => source.trace_mask().to_string(),
         Word::Hash => hash(&source.digests()),
@@ -85,21 +91,48 @@ pub fn answer(word: Word, argument: &[u8], source: &mut impl Source) -> String {
         }
         Word::Srvr => source.server().to_string(),
         Word::Stat => {
-            Stat { server: source.server(), connections: source.connections() }.to_string()
+            listing(source, Stat { server: source.server(), connections: source.connections() })
         }
         Word::Stmk => {
             source.set_trace_mask(number);
             number.to_string()
         }
-        Word::Wchc => source.watches_by_session().to_string(),
-        Word::Wchp => source.watches_by_path().to_string(),
+        Word::Wchc => listing(source, source.watches_by_session()),
+        Word::Wchp => listing(source, source.watches_by_path()),
         Word::Wchs => source.watches_summary().to_string(),
     }
 }
 
-fn cons(connections: &[Connection]) -> String {
-    let lines: String = connections.iter().map(|connection| format!("{connection}\n")).collect();
-    lines + "\n"
+/// Formats a long response, and calls [`Source::before_line`] meanwhile.
+fn listing(source: &impl Source, content: impl Display) -> String {
+    let mut out = Lines { source, text: String::new(), count: 0 };
+    write!(out, "{content}").expect("writing to a string cannot fail");
+    out.text
+}
+
+struct Lines<'a, S> {
+    source: &'a S,
+    text: String,
+    count: usize,
+}
+
+impl<S: Source> Write for Lines<'_, S> {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        if self.text.is_empty() || self.text.ends_with('\n') {
+            self.source.before_line(self.count);
+            self.count += 1;
+        }
+        self.text.write_str(text)
+    }
+}
+
+struct Cons(Vec<Connection>);
+
+impl Display for Cons {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|connection| writeln!(f, "{connection}"))?;
+        writeln!(f)
+    }
 }
 
 fn hash(digests: &[(Zxid, i64)]) -> String {

@@ -1,5 +1,6 @@
 //! Compares every word with a response captured from ZooKeeper, or with the documented sample.
 
+use std::cell::Cell;
 use std::net::SocketAddr;
 
 use base::{SessionId, WallTime, Zxid};
@@ -38,6 +39,7 @@ struct Captured {
     is_reset: bool,
     is_down: bool,
     trace_mask: i64,
+    lines: Cell<usize>,
 }
 
 impl Captured {
@@ -224,6 +226,10 @@ impl Source for Captured {
     fn reset_server(&mut self) {
         self.is_reset = true;
     }
+
+    fn before_line(&self, line: usize) {
+        self.lines.set(line + 1);
+    }
 }
 
 fn ask(word: Word) -> String {
@@ -248,6 +254,15 @@ fn responses_match_zookeeper_captures() {
         (Word::Srst, include_str!("../testdata/standalone/srst")),
     ] {
         assert_eq!(ask(word), captured, "{word:?}");
+    }
+}
+
+#[test]
+fn a_listing_lets_the_server_yield_between_its_lines() {
+    for word in [Word::Cons, Word::Dump, Word::Stat, Word::Wchc, Word::Wchp] {
+        let mut source = Captured::default();
+        let lines = answer(word, &[], &mut source).lines().count();
+        assert!((lines.div_ceil(2)..=lines).contains(&source.lines.get()), "{word:?}");
     }
 }
 

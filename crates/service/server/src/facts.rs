@@ -28,7 +28,7 @@ use sorted::SortedMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::SystemTime;
+use std::time::{Duration, Instant, SystemTime};
 use storage::Disk;
 use wire::OpCode;
 
@@ -44,12 +44,18 @@ pub struct Facts {
     standing: Option<Arc<Standing>>,
     /// The server's role toward clients; `None` while it is not serving.
     mode: Option<Mode>,
+    created: Instant,
 }
 
 impl Facts {
     pub(crate) fn of(service: &Arc<Service>) -> Facts {
         let standing = service.standing();
-        Facts { service: Arc::clone(service), standing, mode: service.mode() }
+        Facts {
+            service: Arc::clone(service),
+            standing,
+            mode: service.mode(),
+            created: Instant::now(),
+        }
     }
 
     /// The configuration that the server was started with.
@@ -107,14 +113,14 @@ impl Source for Facts {
     }
 
     fn connections(&self) -> Vec<Connection> {
-        self.service.hub.table.all().iter().map(|entry| self.connection(&entry.lock())).collect()
+        let entries = self.yielding(self.service.hub.table.all());
+        entries.map(|entry| self.connection(&entry.lock())).collect()
     }
 
     fn conf(&self) -> Conf {
         let config = &self.service.settings.config;
         let dirs = self.service.settings.dirs();
-        let ms =
-            |duration: std::time::Duration| i64::try_from(duration.as_millis()).unwrap_or(i64::MAX);
+        let ms = |duration: Duration| i64::try_from(duration.as_millis()).unwrap_or(i64::MAX);
         Conf {
             client_port: self.service.settings.port(false),
             secure_client_port: self.service.settings.port(true),
@@ -141,7 +147,7 @@ impl Source for Facts {
         let tree = || self.service.hub.tree();
         let sessions = Vec::from_iter(tree().sessions_with_ephemerals());
         let paths = |session| (session, Vec::from_iter(tree().ephemerals(session)));
-        let ephemerals = sessions.into_iter().map(paths).filter(|it| !it.1.is_empty()).collect();
+        let ephemerals = self.yielding(sessions).map(paths).filter(|it| !it.1.is_empty()).collect();
         Dump {
             local_sessions: self.local_sessions(),
             sessions: self.sessions(),
@@ -176,7 +182,7 @@ impl Source for Facts {
 
     fn watches_by_path(&self) -> WatchesByPath {
         let mut by_path: SortedMap<String, Vec<SessionId>> = SortedMap::new();
-        for (session, paths) in self.data_watches() {
+        for (session, paths) in self.yielding(self.data_watches()) {
             for path in paths {
                 by_path.entry(path.to_string()).or_default().push(session);
             }
@@ -207,9 +213,26 @@ impl Source for Facts {
     fn reset_server(&mut self) {
         self.service.reset_counters();
     }
+
+    /// Yields the processor. A worker that shares it with this thread would otherwise wait for the
+    /// end of this thread's time slice, which takes milliseconds.
+    fn before_line(&self, line: usize) {
+        if (line + 1).is_multiple_of(LINES_PER_YIELD) && self.created.elapsed() < YIELDING_MAX {
+            std::thread::yield_now();
+        }
+    }
 }
 
 impl Facts {
+    /// Iterates over the entries of a listing, and yields the processor now and then. The caller
+    /// must hold no lock between two entries.
+    fn yielding<T>(&self, entries: impl IntoIterator<Item = T>) -> impl Iterator<Item = T> {
+        entries.into_iter().enumerate().map(|(line, entry)| {
+            self.before_line(line);
+            entry
+        })
+    }
+
     fn connection(&self, state: &crate::table::State) -> Connection {
         let connection = &state.connection;
         let stats = connection.stats;
@@ -256,7 +279,7 @@ impl Facts {
         let sessionless = self.service.settings.config.limits.sessionless_timeout;
         let tick = self.service.settings.config.sessions.tick.as_nanos().max(1);
         let mut buckets: SortedMap<WallTime, Vec<_>> = SortedMap::new();
-        for entry in self.service.hub.table.all() {
+        for entry in self.yielding(self.service.hub.table.all()) {
             let state = entry.lock();
             let connection = &state.connection;
             // Rounded up to the next tick, like session expiry times.
@@ -278,8 +301,7 @@ impl Facts {
             let session = entry.lock().connection.session();
             Some(session)
         };
-        by_connection
-            .into_iter()
+        self.yielding(by_connection)
             .filter_map(|(connection, paths)| Some((session_of(connection)?, paths)))
             .collect()
     }
@@ -335,3 +357,9 @@ fn size_of(dir: &Path) -> u64 {
     let entries = crate::StdDisk.list(dir).unwrap_or_default();
     entries.iter().map(|entry| entry.len).sum()
 }
+
+/// About 50 µs of work.
+const LINES_PER_YIELD: usize = 32;
+/// A listing stops yielding after this time. On a saturated machine each yield costs a time slice,
+/// and the client would time out.
+const YIELDING_MAX: Duration = Duration::from_millis(150);
