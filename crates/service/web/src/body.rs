@@ -1,8 +1,8 @@
 //! Streaming for request and response bodies that are too large to hold in memory.
 //!
 //! Handlers work with files and decoders on a thread that may block. An [`Upload`] gives such a
-//! thread the request body as a [`Read`]. A [`Download`] sends the bytes that such a thread reads
-//! to the client.
+//! thread the request body as a [`Read`]. A [`Download`] takes the bytes that such a thread reads,
+//! and sends them to the client.
 
 use axum::body::Body;
 use base::boxed;

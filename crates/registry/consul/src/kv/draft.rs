@@ -72,7 +72,7 @@ pub(crate) struct Changes {
     pub(crate) writes: Vec<Write>,
     /// The directories above the changed keys.
     pub(crate) folders: SortedSet<String>,
-    /// The marks of the deleted keys.
+    /// The paths of the znodes that record the deletion of keys (see `Layout::mark`).
     pub(crate) touched: SortedSet<String>,
 }
 

@@ -96,7 +96,7 @@ pub(super) fn put_synced(path: &PathRequest<'_>, out: &mut Vec<u8>) {
 /// The typical size of a result in a multi: a header, and a stat or a path.
 const SUB_RESULT_SIZE_EXPECTED: usize = 9 + Stat::SIZE;
 
-/// Decodes a `sync` request. The body is not decoded until the request is answered.
+/// Decodes the body of a `sync` request. Called only when it is time to reply.
 pub(super) fn read_sync(body: &[u8], length_max: usize) -> Result<PathRequest<'_>, ErrorCode> {
     let mut request = Reader::with_length_max(body, length_max);
     PathRequest::decode(&mut request).map_err(|_| ErrorCode::MarshallingError)

@@ -1,4 +1,4 @@
-//! Reduces the reply to a four-letter word to the part that must be equal on all servers.
+//! Keeps only the part of a four-letter word's reply that must be equal on all servers.
 
 use super::names::Names;
 use std::collections::BTreeMap;

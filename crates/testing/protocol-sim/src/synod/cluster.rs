@@ -58,7 +58,7 @@ pub struct Cluster {
     /// Draws the latencies and losses of `net`.
     pub(super) rng: Rng,
     pub(super) trace: Trace,
-    /// A hash of the times of all inputs, and of all messages sent.
+    /// A hash of every sent message and every input's time.
     pub(super) hash: u64,
 }
 

@@ -127,8 +127,8 @@ enum Step {
     Beside,
     /// Writes a text to a file outside the journal.
     Text,
-    /// Takes a snapshot at the position this many slots before the last slot, and then writes the
-    /// base.
+    /// `Snapshot(n)` takes a snapshot `n` slots before the last slot, and then writes the journal's
+    /// base record.
     Snapshot(u64),
     /// Runs the journal's background tasks.
     Chores,

@@ -369,7 +369,7 @@ pub fn draw_limits(tick: Duration, rng: &mut Rng) -> Limits {
     }
 }
 
-/// The longest time that a healed core may take to converge.
+/// The longest time that a quorum of members may take to converge after its faults end.
 #[must_use]
 pub fn settles_within(limits: &Limits) -> Duration {
     limits.sync_time() * 60
