@@ -29,15 +29,22 @@ QUANTITIES = {
     "snapshot p99": "p99 of writes during snapshots, ms",
     "snapshot max": "slowest write during snapshots, ms",
     "snapshot disk": "slowest sync of another process during snapshots, ms",
+    "snapshot calm": "slowest write during snapshots, without windows in which that sync stalled, ms",
     "join": "until an empty member serves, s",
     "join p99": "p99 of writes while it joins, ms",
     "join max": "slowest write while it joins, ms",
     "join disk": "slowest sync of another process while it joins, ms",
+    "join calm": "slowest write while it joins, without windows in which that sync stalled, ms",
     "join memory": "peak memory of the new member, MB",
 }
 SIBLINGS = 1_000
 WRITES_PER_SECOND = 2_000
 PROBE_PAUSE = 0.005
+# The probe counts as stalled if one sync takes longer, in ms.
+PROBE_STALL = 10
+# Requests in flight per connection. With too few, a write waits in the load generator for earlier ones: ten connections
+# with one request each cannot keep up the rate once a write takes 5 ms.
+WINDOW = 100
 
 
 def buffer(data: bytes) -> bytes:
@@ -66,7 +73,7 @@ def fill(server: Server, znodes: int) -> None:
 
 def write(servers: Sequence[Server], seconds: float) -> Sample:
     """Writes at a fixed rate. Latencies count from the time at which a request was due."""
-    load = ["--workload", "set", "--connections", "10", "--rate", str(WRITES_PER_SECOND), "--warm-up", "0.5"]
+    load = f"--workload set --connections 10 --window {WINDOW} --rate {WRITES_PER_SECOND} --warm-up 0.5".split()
     with ThreadPoolExecutor(1) as pool, (servers[0].directory / "probe").open("wb", buffering=0) as probe:
         measured, slowest = pool.submit(bench, "run", addresses(servers), *load, "--seconds", str(seconds)), 0.0
         # Syncs of an unrelated file show whether a delay comes from the machine or from the server. The pause
@@ -158,7 +165,10 @@ def ensemble(system: str, znodes: int) -> Iterator[Callable[[], Sample]]:
 
 
 def worst(prefix: str, written: Sequence[Sample]) -> Sample:
-    return {f"{prefix} {quantity}": max(values(written, quantity)) for quantity in ("p99", "max", "disk")}
+    sample = {f"{prefix} {quantity}": max(values(written, quantity)) for quantity in ("p99", "max", "disk")}
+    if calm := [window for window in written if window["disk"] <= PROBE_STALL]:
+        sample[f"{prefix} calm"] = max(values(calm, "max"))
+    return sample
 
 
 def measure(plan: Plan) -> Results:
@@ -176,6 +186,7 @@ def measure(plan: Plan) -> Results:
 def render(results: Results) -> str:
     def cells(quantity: str) -> list[str]:
         columns = results["ensemble" if quantity.startswith("join") else "standalone"]
-        return [spread(values(samples, quantity)) for samples in columns.values()]
+        measured = ([sample[quantity] for sample in samples if quantity in sample] for samples in columns.values())
+        return [spread(column) if column else "" for column in measured]
 
     return table(["", *COLUMNS], ([label, *cells(quantity)] for quantity, label in QUANTITIES.items()))
