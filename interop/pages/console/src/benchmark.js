@@ -1,11 +1,6 @@
 // Measures the console on a server with one large parent and many sessions.
-//
-// The browser, the console, the server and the load share this machine, so the change of the latency
-// includes their competition for processors. An operator's browser runs elsewhere, so it has the
-// lowest priority while the latency is measured.
 
 import assert from "node:assert/strict";
-import { existsSync, writeFileSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { launchChromium } from "../../src/chromium.js";
 import { quantile, requireUsage } from "../../src/script.js";
@@ -13,8 +8,9 @@ import { startAgents } from "./fixtures/agents.js";
 import { childName } from "./fixtures/client.js";
 import { startConsole } from "./fixtures/console.js";
 import { ALL_WORDS, Ensemble } from "./fixtures/ensemble.js";
-import { eventually, Fixture } from "./fixtures/processes.js";
+import { Fixture } from "./fixtures/processes.js";
 import { startTransactions } from "./fixtures/transactions.js";
+import { measureLatency, recordCalls } from "./latency.js";
 import { Operator } from "./operator.js";
 
 const SESSIONS_AT_ONCE = 50;
@@ -30,23 +26,28 @@ const { values, positionals } = parseArgs({
     znodes: { type: "string", default: "1000000" },
     sessions: { type: "string", default: "10000" },
     rate: { type: "string", default: "5000" },
-    seconds: { type: "string", default: "30" },
-    rounds: { type: "string", default: "7" },
+    pairs: { type: "string", default: "100" },
     openings: { type: "string", default: "5" },
   },
   allowPositionals: true,
 });
 requireUsage(
   positionals.length === 1 && Object.values(values).every((value) => /^[1-9]\d*$/.test(value)),
-  "console/benchmark QUORATE [--znodes N] [--sessions N] [--rate N] [--seconds N] [--rounds N] " +
-    "[--openings N]",
+  "console/benchmark QUORATE [--znodes N] [--sessions N] [--rate N] [--pairs N] [--openings N]",
 );
-const [znodes, sessions, rounds] = [values.znodes, values.sessions, values.rounds].map(Number);
+const [znodes, sessions, pairs] = [values.znodes, values.sessions, values.pairs].map(Number);
 
 const fixture = new Fixture(positionals[0]);
-// A snapshot would raise the latency of whichever measurement it falls into.
+// A snapshot, or a burst of pings from the sessions, would raise the latency of whichever slice it
+// falls into.
 const ensemble = await Ensemble.start(fixture, {
-  settings: [ALL_WORDS, "snapCount=2000000000", "snapSizeLimitInKb=-1"],
+  settings: [
+    ALL_WORDS,
+    "snapCount=2000000000",
+    "snapSizeLimitInKb=-1",
+    "minSessionTimeout=36000000",
+    "maxSessionTimeout=36000000",
+  ],
 });
 const client = await ensemble.connect();
 await client.createChildren("/large", znodes);
@@ -71,11 +72,10 @@ const views = {
 };
 
 const browser = await launchChromium();
-console.log(`${znodes} children of one parent, ${sessions} sessions, ${rounds} rounds\n`);
+console.log(`${znodes} children of one parent, ${sessions} sessions\n`);
 await measureOpening(Object.values(views));
-await measureLatency([views.ensemble, views.parent, views.sessions]);
+await measureOpenViews([views.ensemble, views.parent, views.sessions]);
 await assertSessionsLive();
-await browser.close();
 process.exit();
 
 /** Each session queues for a lock, so that it has an ephemeral znode and the lock view has rows. */
@@ -155,71 +155,22 @@ async function measureOpening(views) {
 }
 
 /**
- * Two arms have no console. Their difference shows how much of a change is noise.
+ * Measures the server's latency while one console has all these views open, each in its own tab.
  * @param {View[]} views
  */
-async function measureLatency(views) {
-  const arms = [undefined, ...views, undefined].map((view) => ({
-    view,
-    results: /** @type {Record<string, number>[]} */ ([]),
-  }));
-  for (let round = 0; round < rounds; round++) {
-    // The order rotates, so that a drift of the machine affects all arms alike.
-    for (const at of arms.keys()) {
-      const { view, results } = arms[(at + round) % arms.length];
-      const opened = view && (await open(view));
-      await lowerBrowserPriority();
-      results.push(await runLoad());
-      console.error(`round ${round + 1}, ${view?.name ?? "no console"}:`, results.at(-1));
-      await opened?.close();
-    }
+async function measureOpenViews(views) {
+  const { url, process } = await startConsole(fixture, `--server=${ensemble.hosts}`);
+  const tabs = [];
+  for (const { route } of views) {
+    const tab = await Operator.start(browser, url);
+    await tab.open(route);
+    await tab.hasLoaded();
+    tabs.push(tab);
   }
-  console.log(
-    `\n${values.rate} requests per second, 90 % of them reads, for ${values.seconds} s\n`,
-  );
-  console.log(
-    "| request | open view | median p99, µs | minimum | maximum | change of the median |",
-  );
-  console.log("|---|---|---|---|---|---|");
-  for (const request of ["get", "set"]) {
-    const samples = arms.map(({ results }) => results.map((result) => result[request]));
-    for (const [at, { view }] of arms.entries()) {
-      const change = 100 * (quantile(samples[at], 0.5) / quantile(samples[0], 0.5) - 1);
-      const shown = at === 0 ? "" : `${change < 0 ? "" : "+"}${change.toFixed(1)} %`;
-      console.log(
-        `| ${[request, view?.name ?? "no console", ...spread(samples[at]), shown].join(" | ")} |`,
-      );
-    }
-  }
-}
-
-async function lowerBrowserPriority() {
-  const session = await browser.newBrowserCDPSession();
-  for (const { id, type } of (await session.send("SystemInfo.getProcessInfo")).processInfo) {
-    // Each thread has its own priority. The call fails if a thread exits meanwhile.
-    const lower = () => fixture.run(["chrt", "--all-tasks", "--idle", "--pid", "0", `${id}`]);
-    await eventually(async () => existsSync(`/proc/${id}`) && (await lower()));
-    // Linux first divides the processors among sessions, and the browser has a session of its own.
-    const group = `/proc/${id}/autogroup`;
-    if (type === "browser" && existsSync(group)) writeFileSync(group, "19");
-  }
-  await session.detach();
-}
-
-/** Returns the 99th percentile of each kind of request, in microseconds. */
-async function runLoad() {
-  const flags = [
-    "--workload=mixed",
-    `--rate=${values.rate}`,
-    `--seconds=${values.seconds}`,
-    "--json=-",
-  ];
-  /** @type {{ errors: object, latency: { name: string, p99_us: number }[] }} */
-  const { errors, latency } = JSON.parse(
-    await fixture.run([fixture.quorate, "bench", "run", ...flags, ensemble.hosts]),
-  );
-  assert.deepEqual(errors, {});
-  return Object.fromEntries(latency.map(({ name, p99_us }) => [name, p99_us]));
+  const calls = await recordCalls(tabs);
+  await browser.close();
+  const [server] = ensemble.servers;
+  await measureLatency(fixture, { server, process, calls, rate: values.rate, count: pairs });
 }
 
 /**
