@@ -25,7 +25,7 @@ use crate::run::Run;
 use crate::value::{Payload, Value};
 use base::{NodeId, Zxid};
 use broadcast::LinkId;
-use harness::{Cluster, Harness, Setup, item};
+use harness::{Cluster, Harness, item};
 
 const fn ballot(round: u64, node: u64) -> Ballot {
     Ballot { round, node: NodeId(node) }
@@ -47,25 +47,6 @@ fn accept(chosen: u64, ballot: Ballot, first: u64, values: Vec<Value>) -> Messag
 /// A leader's first heartbeat, which is not a periodic one.
 fn lead(ballot: Ballot, chosen: u64) -> Message {
     Message::Lead { ballot, chosen, round: 1, beat: false }
-}
-
-/// A cluster of running voters with the ids 1 to `size`, whose settings `tune` has changed.
-fn started(size: u64, tune: impl FnOnce(&mut Setup)) -> Cluster {
-    let mut cluster = Cluster::empty(&(1..=size).collect::<Vec<_>>(), &[]);
-    tune(&mut cluster.setup);
-    (1..=size).for_each(|id| cluster.start(id));
-    cluster
-}
-
-/// Like [`started`], once member 1 leads and all members serve.
-fn led_by_1_with(size: u64, tune: impl FnOnce(&mut Setup)) -> Cluster {
-    let mut cluster = started(size, tune);
-    cluster.elect_one(1);
-    cluster
-}
-
-fn led_by_1(size: u64) -> Cluster {
-    led_by_1_with(size, |_| {})
 }
 
 /// Waits until a member other than member 1 is primary, and returns that member.

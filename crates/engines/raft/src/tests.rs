@@ -24,28 +24,9 @@ use crate::log::{Entry, Payload};
 use crate::{Config, Corrupt, Durable, Raft};
 use base::{NodeId, Rng, Time, Zxid};
 use broadcast::LinkId;
-use harness::{Cluster, Harness, Setup, item};
+use harness::{Cluster, Harness, item};
 pub(crate) use sim_kit::cluster::configuration as of;
 use sim_kit::cluster::scenarios::alone;
-
-/// A cluster of running voters with the ids 1 to `size`, whose settings `tune` has changed.
-fn started(size: u64, tune: impl FnOnce(&mut Setup)) -> Cluster {
-    let mut cluster = Cluster::empty(&(1..=size).collect::<Vec<_>>(), &[]);
-    tune(&mut cluster.setup);
-    (1..=size).for_each(|id| cluster.start(id));
-    cluster
-}
-
-/// Like [`started`], once member 1 leads and all members serve.
-fn led_by_1_with(size: u64, tune: impl FnOnce(&mut Setup)) -> Cluster {
-    let mut cluster = started(size, tune);
-    cluster.elect_one(1);
-    cluster
-}
-
-fn led_by_1(size: u64) -> Cluster {
-    led_by_1_with(size, |_| {})
-}
 
 /// Waits until a member other than member 1 is primary, and returns that member.
 fn successor_of_1(cluster: &mut Cluster) -> u64 {

@@ -1,14 +1,14 @@
 //! Members that have lost their disks.
 
 use super::harness::{Cluster, Harness, ms};
-use super::{ballot, hand_over, led_by_1};
+use super::{ballot, hand_over};
 use crate::message::Message;
 use crate::status::Role;
 use base::NodeId;
 use broadcast::ReadLevel;
 
 fn with_item(size: u64) -> Cluster {
-    let mut cluster = led_by_1(size);
+    let mut cluster = Cluster::led_by_1(size);
     cluster.propose(1, &["a"]);
     cluster
 }

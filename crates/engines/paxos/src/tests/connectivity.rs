@@ -1,7 +1,7 @@
 //! Partial connectivity: connections stay open, but some deliver nothing.
 
+use super::assert_reported;
 use super::harness::{Cluster, Harness, ms};
-use super::{assert_reported, led_by_1, started};
 use crate::status::Role;
 
 /// Five members, with member 5 as leader. From now on, each member is connected only to the hub,
@@ -40,7 +40,7 @@ fn scenario_50_quorum_loss_the_only_one_with_a_quorum_leads() {
 #[test]
 fn scenario_51_constrained_election_the_only_one_with_a_quorum_leads_though_it_is_behind() {
     for recent_entries in [1000, 1] {
-        let mut cluster = started(5, |setup| setup.limits.recent_entries = recent_entries);
+        let mut cluster = Cluster::started(5, |setup| setup.limits.recent_entries = recent_entries);
         cluster.elect_one(5);
         cluster.isolate(1);
         (0..20).for_each(|n| drop(cluster.propose(5, &[&n.to_string()])));
@@ -76,7 +76,7 @@ fn scenario_52_chained_the_leader_stays_while_it_has_a_quorum() {
 #[test]
 fn scenario_53_a_leader_with_one_way_connectivity_is_replaced() {
     for is_complete in [true, false] {
-        let mut cluster = led_by_1(3);
+        let mut cluster = Cluster::led_by_1(3);
         for id in 2..=3 {
             if is_complete { cluster.net.block(id, 1) } else { cluster.net.block(1, id) }
         }
@@ -95,7 +95,7 @@ fn scenario_53_a_leader_with_one_way_connectivity_is_replaced() {
 #[test]
 fn scenario_54_answers_arrive_after_the_items_that_the_primary_has_seen() {
     use broadcast::Input;
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.give(2, Input::Forward { letter: super::item("a question") });
     cluster.flow();
     assert!(cluster.members[&1].messages.contains(&super::item("a question")));

@@ -2,8 +2,8 @@
 
 use super::harness::{Cluster, Harness, ms};
 use super::{
-    accept, alone, assert_reported, ballot, elected, hand_over, led_by_1, led_by_1_with, no_op,
-    preparing, proposed, started, successor_of_1, value,
+    accept, alone, assert_reported, ballot, elected, hand_over, no_op, preparing, proposed,
+    successor_of_1, value,
 };
 use crate::message::Message;
 use crate::run::Run;
@@ -12,7 +12,7 @@ use broadcast::{Decision, Refusal};
 
 #[test]
 fn scenario_17_a_leader_has_a_value_chosen_with_one_round() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     let began = cluster.now;
     cluster.transcript.take();
     cluster.propose(1, &["a"]);
@@ -36,7 +36,7 @@ fn scenario_17_a_leader_has_a_value_chosen_with_one_round() {
 /// A cluster of three in which leader 1 has proposed three items. Only member 3 has accepted the
 /// first item.
 fn one_of_three_is_accepted() -> Cluster {
-    let mut cluster = led_by_1_with(3, |setup| {
+    let mut cluster = Cluster::led_by_1_with(3, |setup| {
         (setup.limits.append_size_max, setup.limits.inflight_max) = (1, 1);
     });
     cluster.hold_disk(1);
@@ -62,7 +62,7 @@ fn scenarios_18_31_a_new_leader_completes_the_surviving_part_of_a_batch() {
 
 #[test]
 fn scenario_23_a_replaced_leader_reports_no_outcome() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.hold_disk(1);
     cluster.net.block(1, 2);
     cluster.net.block(3, 1);
@@ -134,7 +134,7 @@ fn scenario_22_a_leader_that_was_replaced_is_refused_and_learns_the_ballot() {
 
 #[test]
 fn a_paused_leader_gets_nothing_chosen() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.pause(1);
     let leader = successor_of_1(&mut cluster);
     cluster.propose(leader, &["b"]);
@@ -148,7 +148,7 @@ fn a_paused_leader_gets_nothing_chosen() {
 
 #[test]
 fn scenario_24_a_leader_without_a_quorum_steps_down_and_refuses() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.isolate(1);
     cluster.propose(1, &["a"]);
     cluster.run(ms(900));
@@ -162,7 +162,7 @@ fn scenario_24_a_leader_without_a_quorum_steps_down_and_refuses() {
 
 #[test]
 fn scenario_25_proposals_in_flight_stay_within_the_limits() {
-    let mut cluster = led_by_1_with(3, |setup| {
+    let mut cluster = Cluster::led_by_1_with(3, |setup| {
         (setup.limits.append_size_max, setup.limits.inflight_max) = (1, 2);
         setup.limits.uncommitted_bytes_max = 5;
     });
@@ -180,7 +180,7 @@ fn scenario_25_proposals_in_flight_stay_within_the_limits() {
 
 #[test]
 fn an_oversized_item_is_refused_and_a_single_item_passes_the_byte_limit() {
-    let mut cluster = started(1, |setup| {
+    let mut cluster = Cluster::started(1, |setup| {
         setup.limits.uncommitted_bytes_max = 5;
         setup.limits.frame_size_max = 1000;
     });

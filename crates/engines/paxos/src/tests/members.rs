@@ -1,10 +1,7 @@
 //! Reconfiguration.
 
 use super::harness::{Cluster, Harness, ms};
-use super::{
-    accept, alone, ballot, hand_over, led_by_1, no_op, preparing, proposed, started,
-    successor_of_1, value,
-};
+use super::{accept, alone, ballot, hand_over, no_op, preparing, proposed, successor_of_1, value};
 use crate::message::Message;
 use crate::run::Run;
 use crate::status::Role;
@@ -60,7 +57,7 @@ fn voters(cluster: &Cluster, id: u64) -> Vec<u64> {
 
 #[test]
 fn scenario_38_members_are_added_and_removed_under_load() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     [4, 5].into_iter().for_each(|id| cluster.start(id));
     cluster.propose(1, &["a", "members 1,2,3,4,5 ", "b", "c"]);
     cluster.run(ms(1_000));
@@ -82,7 +79,7 @@ fn scenario_38_members_are_added_and_removed_under_load() {
 
 #[test]
 fn scenario_38_nothing_is_chosen_after_a_change_without_the_new_members() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     // Members 4 and 5 are not running.
     let contexts = cluster.propose(1, &["members 1,4,5 ", "b"]);
     cluster.run(ms(500));
@@ -99,7 +96,7 @@ fn scenario_38_nothing_is_chosen_after_a_change_without_the_new_members() {
 
 #[test]
 fn a_voter_that_missed_a_change_elects_a_leader_with_the_new_voter() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.start(4);
     cluster.crash(2);
     cluster.propose(1, &["members 1,2,4 ", "a"]);
@@ -115,7 +112,7 @@ fn a_voter_that_missed_a_change_elects_a_leader_with_the_new_voter() {
 
 #[test]
 fn scenario_39_a_leader_that_is_removed_hands_over() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     let began = cluster.now;
     cluster.propose(1, &["members 2,3 "]);
     let leader = cluster.primary().expect("it took no time-out");
@@ -129,7 +126,7 @@ fn scenario_39_a_leader_that_is_removed_hands_over() {
 
 #[test]
 fn scenario_40_a_new_leader_ends_the_change_that_it_finds() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.hold_disk(1);
     cluster.net.block(2, 1);
     cluster.net.block(3, 1);
@@ -145,7 +142,7 @@ fn scenario_40_a_new_leader_ends_the_change_that_it_finds() {
 
 #[test]
 fn scenarios_41_45_a_member_removed_while_down_gets_nothing_chosen_and_causes_no_disruption() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.propose(1, &["a"]);
     cluster.pause(1);
     let leader = successor_of_1(&mut cluster);
@@ -165,7 +162,7 @@ fn scenarios_41_45_a_member_removed_while_down_gets_nothing_chosen_and_causes_no
 
 #[test]
 fn scenario_42_a_new_voter_counts_once_it_has_the_state() {
-    let mut cluster = started(1, |setup| setup.limits.recent_entries = 1);
+    let mut cluster = Cluster::started(1, |setup| setup.limits.recent_entries = 1);
     cluster.elect();
     (0..5).for_each(|n| drop(cluster.propose(1, &[&n.to_string()])));
     cluster.start(4);
@@ -185,7 +182,7 @@ fn scenario_42_a_new_voter_counts_once_it_has_the_state() {
 #[test]
 fn scenario_43_a_change_ends_wherever_the_connections_break() {
     for steps in 0..80 {
-        let mut cluster = led_by_1(3);
+        let mut cluster = Cluster::led_by_1(3);
         cluster.start(4);
         cluster.flow();
         cluster.propose_only(1, &["members 2,3,4 "]);
@@ -210,7 +207,7 @@ fn scenario_43_a_change_ends_wherever_the_connections_break() {
 
 #[test]
 fn scenario_44_there_is_one_change_at_a_time() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     [2, 3].into_iter().for_each(|id| cluster.hold_disk(id));
     cluster.propose(1, &["members 1,2 "]);
     assert!(!cluster.members[&1].engine.may_reconfigure());
@@ -241,7 +238,7 @@ fn a_learner_follows_and_neither_votes_nor_leads() {
 
 #[test]
 fn scenario_46_small_write_quorums_need_large_election_quorums() {
-    let mut cluster = started(7, |setup| setup.accept = 3);
+    let mut cluster = Cluster::started(7, |setup| setup.accept = 3);
     cluster.run(ms(300));
     cluster.elect_one(1);
     (4..=7).for_each(|id| cluster.crash(id));

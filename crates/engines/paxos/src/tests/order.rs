@@ -2,7 +2,6 @@
 //! it.
 
 use super::harness::{Cluster, Harness, ms};
-use super::led_by_1;
 use crate::value::Payload;
 use base::Zxid;
 use broadcast::Item;
@@ -10,7 +9,7 @@ use broadcast::Item;
 /// Leader 1 has proposed "a", and "b" on top of it. Only "b" survives: a later leader that knew of
 /// neither item has put a no-op in the slot of "a".
 fn only_the_second_survives() -> Cluster {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.isolate(1);
     cluster.propose(1, &["a", "b"]);
     cluster.crash(1);

@@ -1,14 +1,14 @@
 //! A voter with a higher priority takes over only if it can lead.
 
 use super::harness::{Cluster, Harness, ms};
-use super::{alone, ballot, hand_over, led_by_1_with};
+use super::{alone, ballot, hand_over};
 use crate::election::Reach;
 use crate::message::Message;
 use base::NodeId;
 
 /// Voter 1 leads. The last voter has the highest priority and is not started yet.
 fn without_the_preferred_voter(voters: u64, accept: u16) -> Cluster {
-    let mut cluster = led_by_1_with(voters, |setup| {
+    let mut cluster = Cluster::led_by_1_with(voters, |setup| {
         setup.accept = accept;
         setup.priorities = [(1, 5)].into();
     });

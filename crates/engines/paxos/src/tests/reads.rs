@@ -1,7 +1,7 @@
 //! Reads that must see earlier chosen or proposed values.
 
 use super::harness::{Cluster, Harness, Setup, ms};
-use super::{alone, ballot, led_by_1, led_by_1_with, preparing, successor_of_1, value};
+use super::{alone, ballot, preparing, successor_of_1, value};
 use crate::Lease;
 use crate::message::Message;
 use crate::run::Run;
@@ -37,7 +37,7 @@ fn scenario_33_a_new_leader_reads_after_its_inherited_values() {
 #[test]
 fn scenario_34_a_partitioned_or_paused_leader_answers_no_read() {
     for is_paused in [false, true] {
-        let mut cluster = led_by_1(3);
+        let mut cluster = Cluster::led_by_1(3);
         if is_paused {
             cluster.pause(1)
         } else {
@@ -56,7 +56,8 @@ fn scenario_34_a_partitioned_or_paused_leader_answers_no_read() {
 
 /// A cluster led by member 1, with one chosen value and a lease that allows for 25 % clock drift.
 fn led_by_1_with_leases() -> Cluster {
-    let mut cluster = led_by_1_with(3, |setup| setup.lease = Some(Lease { drift_percent: 25 }));
+    let mut cluster =
+        Cluster::led_by_1_with(3, |setup| setup.lease = Some(Lease { drift_percent: 25 }));
     cluster.propose(1, &["a"]);
     cluster.run(ms(300));
     cluster
@@ -120,7 +121,7 @@ fn a_leader_that_sent_a_hand_over_has_no_lease() {
 
 #[test]
 fn a_member_without_a_leader_refuses_reads() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     [1, 2].into_iter().for_each(|id| cluster.crash(id));
     cluster.flow();
     let read = cluster.read(3, ReadLevel::Linearizable);

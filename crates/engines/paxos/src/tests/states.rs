@@ -1,9 +1,7 @@
 //! Snapshot transfer.
 
 use super::harness::{Cluster, Harness, item, members, ms};
-use super::{
-    accept, alone, assert_reported, ballot, elected, lead, led_by_1_with, no_op, started, value,
-};
+use super::{accept, alone, assert_reported, ballot, elected, lead, no_op, value};
 use crate::Replication;
 use crate::log::{DeliveryPosition, Mark};
 use crate::members::Members;
@@ -16,7 +14,7 @@ use replication::ReadIndex;
 /// A cluster of three members that keep only one delivered entry in memory. Member 3 has missed
 /// nine entries.
 fn behind() -> Cluster {
-    let mut cluster = led_by_1_with(3, |setup| setup.limits.recent_entries = 1);
+    let mut cluster = Cluster::led_by_1_with(3, |setup| setup.limits.recent_entries = 1);
     cluster.propose(1, &["a"]);
     cluster.crash(3);
     (0..9).for_each(|n| drop(cluster.propose(1, &[&n.to_string()])));
@@ -215,7 +213,7 @@ fn scenario_20_a_proposer_that_is_behind_learns_what_is_chosen_before_it_leads()
 #[test]
 fn scenarios_29_67_the_log_on_disk_is_compacted_after_a_checkpoint_or_kept() {
     for kept in [0, 1] {
-        let mut cluster = started(1, |setup| setup.limits.recent_entries = 10);
+        let mut cluster = Cluster::started(1, |setup| setup.limits.recent_entries = 10);
         cluster.elect();
         (0..100).for_each(|n| drop(cluster.propose(1, &[&n.to_string()])));
         assert_eq!(cluster.disks[&1].slots().len(), 101);

@@ -1,7 +1,7 @@
 //! Disk faults: crashes at every record, corruption, failures and slow writes.
 
 use super::harness::{Cluster, Harness, durable, members, ms};
-use super::{led_by_1, successor_of_1};
+use super::successor_of_1;
 use crate::status::Role;
 use crate::{Config, Corrupt, Durable, Paxos};
 use base::{Lsn, NodeId, Rng, Time, Zxid};
@@ -25,7 +25,7 @@ fn a_whole_ensemble_that_is_restarted_has_all_that_was_acknowledged() {
 #[test]
 fn scenarios_56_59_68_a_power_loss_at_every_record_loses_nothing_that_was_acknowledged() {
     for kept in 0..6_usize.pow(3) {
-        let mut cluster = led_by_1(3);
+        let mut cluster = Cluster::led_by_1(3);
         cluster.propose(1, &["a"]);
         (1..=3).for_each(|id| cluster.hold_disk(id));
         cluster.propose(1, &["b", "c"]);
@@ -46,7 +46,7 @@ fn scenarios_56_59_68_a_power_loss_at_every_record_loses_nothing_that_was_acknow
 /// An acceptor must not report an unreadable vote as absent, so it refuses to start.
 #[test]
 fn scenario_57_a_corrupt_vote_is_refused_with_its_reason_and_the_member_starts_over() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.propose(1, &["a", "b"]);
     let recover = |durable: Durable| {
         let config = Config::new(NodeId(3), 1, members(&[1, 2, 3], &[]));
@@ -72,7 +72,7 @@ fn scenario_57_a_corrupt_vote_is_refused_with_its_reason_and_the_member_starts_o
 
 #[test]
 fn scenario_58_a_member_stays_silent_after_a_disk_failure() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.give(1, Input::DiskFailed { at: Lsn(9) });
     assert_eq!((cluster.status(1).role, cluster.members[&1].view), (Role::Silent, View::Silent));
     let refused = cluster.propose(1, &["a"])[0];
@@ -87,7 +87,7 @@ fn scenario_58_a_member_stays_silent_after_a_disk_failure() {
 
 #[test]
 fn scenario_60_two_fast_disks_choose_without_that_of_the_leader() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.hold_disk(1);
     cluster.propose(1, &["a"]);
     assert_eq!((cluster.state(2), cluster.state(3)), (vec!["a".to_owned()], vec!["a".to_owned()]));

@@ -1,9 +1,7 @@
 //! Acceptors and followers, message by message: the test plays all others.
 
 use super::harness::{Cluster, Harness, ms};
-use super::{
-    accept, alone, assert_reported, ballot, elected, hand_over, lead, led_by_1, no_op, value,
-};
+use super::{accept, alone, assert_reported, ballot, elected, hand_over, lead, no_op, value};
 use crate::message::Message;
 use crate::status::Role;
 use base::NodeId;
@@ -171,7 +169,7 @@ fn scenario_66_forwarded_requests_wait_until_there_is_a_primary() {
 
 #[test]
 fn scenario_63_messages_lost_with_a_connection_are_requested_again() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.crash(1);
     for _ in 0..4 {
         // All messages in flight between members 2 and 3 are lost: Prepare, Report and Promise.

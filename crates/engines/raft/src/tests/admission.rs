@@ -1,7 +1,7 @@
 //! Empty, wiped and restored disks, and members of other ensembles.
 
 use super::harness::{Cluster, Harness, ms};
-use super::{led_by_1, recover};
+use super::recover;
 use crate::candidate::Claim;
 use crate::frames::Message;
 use crate::{Durable, PEERS};
@@ -239,7 +239,7 @@ fn a_member_of_another_ensemble_is_refused_and_both_sides_say_why() {
 
 #[test]
 fn data_without_an_identity_gets_one_when_all_members_are_upgraded() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.propose(1, &["a"]);
     cluster.setup.stores_identity = true;
     for id in 1..=3 {

@@ -1,7 +1,7 @@
 //! Elections: safety and liveness.
 
 use super::harness::{Cluster, Harness, ms};
-use super::{append, follower, led_by_1, led_by_1_with, started};
+use super::{append, follower};
 use crate::Role;
 use crate::frames::Message;
 use crate::log::{Entry, Payload};
@@ -46,7 +46,7 @@ fn scenario_3_every_member_can_lead() {
 
 #[test]
 fn scenario_4_a_candidate_without_committed_entries_is_not_elected() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.isolate(3);
     cluster.propose(1, &["a"]);
     cluster.run(ms(300));
@@ -123,7 +123,7 @@ fn scenario_12_its_own_vote_counts_when_it_is_durable() {
 
 #[test]
 fn a_candidate_does_not_lead_before_its_term_is_durable() {
-    let mut cluster = started(5, |setup| setup.pre_vote = false);
+    let mut cluster = Cluster::started(5, |setup| setup.pre_vote = false);
     cluster.flow();
     cluster.hold_disk(1);
     cluster.time_out(1);
@@ -231,7 +231,7 @@ fn scenarios_27_28_a_leader_without_a_quorum_steps_down() {
 
 #[test]
 fn scenario_33_a_partitioned_member_causes_no_disruption() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     let term = cluster.status(1).term;
     cluster.isolate(3);
     cluster.run(ms(20_000));
@@ -242,7 +242,7 @@ fn scenario_33_a_partitioned_member_causes_no_disruption() {
 
 #[test]
 fn scenarios_32_30_without_prevote_a_higher_term_forces_a_new_election() {
-    let mut cluster = led_by_1_with(3, |setup| setup.pre_vote = false);
+    let mut cluster = Cluster::led_by_1_with(3, |setup| setup.pre_vote = false);
     cluster.isolate(3);
     cluster.run(ms(20_000));
     let term = cluster.status(3).term;
@@ -273,7 +273,7 @@ fn scenarios_24_29_a_follower_with_a_live_leader_refuses_votes() {
 
 #[test]
 fn scenario_20_a_member_that_missed_terms_rejoins() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.isolate(3);
     for id in [2, 1, 2] {
         let leader = cluster.primary().expect("one leads");
@@ -291,7 +291,8 @@ fn scenario_20_a_member_that_missed_terms_rejoins() {
 
 #[test]
 fn scenarios_21_38_members_with_different_settings_make_progress() {
-    let mut cluster = started(3, |setup| (setup.pre_vote, setup.check_quorum) = (false, false));
+    let mut cluster =
+        Cluster::started(3, |setup| (setup.pre_vote, setup.check_quorum) = (false, false));
     let mut texts = Vec::new();
     for (id, pre_vote, check_quorum) in
         [(1, true, false), (2, false, true), (3, true, true), (1, true, true), (2, true, true)]
@@ -365,7 +366,7 @@ fn scenario_19_a_candidate_with_a_joint_configuration_needs_both_majorities() {
 
 #[test]
 fn scenario_7_two_candidates_and_one_of_them_wins() {
-    let mut cluster = started(3, |setup| setup.pre_vote = false);
+    let mut cluster = Cluster::started(3, |setup| setup.pre_vote = false);
     cluster.flow();
     cluster.cut(1, 3);
     [1, 3].into_iter().for_each(|id| cluster.time_out(id));
@@ -378,7 +379,7 @@ fn scenario_7_two_candidates_and_one_of_them_wins() {
 
 #[test]
 fn a_stalled_election_reports_missing_voters_with_back_off() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.crash(1);
     cluster.crash(2);
     cluster.take_events(3);
@@ -397,7 +398,7 @@ fn a_stalled_election_reports_missing_voters_with_back_off() {
 
 #[test]
 fn a_follower_reports_a_silent_leader() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.take_events(3);
     cluster.pause(1);
     cluster.run(ms(3_000));

@@ -1,14 +1,14 @@
 //! Reconfiguration.
 
 use super::harness::{Cluster, Harness, ms};
-use super::{led_by_1, successor_of_1, voters};
+use super::{successor_of_1, voters};
 use crate::Role;
 use base::NodeId;
 use broadcast::{Decision, Refusal};
 
 #[test]
 fn scenarios_84_85_voters_are_added_through_a_joint_configuration() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.propose(1, &["a"]);
     for id in [4, 5] {
         cluster.setup.initial = super::harness::members(&[1, 2, 3], &[]);
@@ -30,7 +30,7 @@ fn scenarios_84_85_voters_are_added_through_a_joint_configuration() {
 
 #[test]
 fn a_joint_configuration_takes_both_majorities() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     // Members 4 and 5 do not run, so the new voters of the joint configuration have no majority.
     cluster.propose(1, &["members 1,4,5 "]);
     cluster.propose(1, &["b"]);
@@ -50,7 +50,7 @@ fn a_joint_configuration_takes_both_majorities() {
 
 #[test]
 fn scenario_88_one_change_at_a_time() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     [2, 3].into_iter().for_each(|id| cluster.hold_disk(id));
     cluster.propose(1, &["members 1,2 "]);
     assert!(!cluster.members[&1].engine.may_reconfigure());
@@ -65,7 +65,7 @@ fn scenario_88_one_change_at_a_time() {
 
 #[test]
 fn scenarios_86_87_a_leader_that_is_removed_hands_over() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.propose(1, &["members 2,3 "]);
     cluster.run(ms(300));
     let leader = cluster.primary().expect("it took no time-out");
@@ -79,7 +79,7 @@ fn scenarios_86_87_a_leader_that_is_removed_hands_over() {
 
 #[test]
 fn scenario_92_a_removal_shrinks_the_quorum() {
-    let mut cluster = led_by_1(4);
+    let mut cluster = Cluster::led_by_1(4);
     [3, 4].into_iter().for_each(|id| cluster.crash(id));
     cluster.propose(1, &["a"]);
     assert!(cluster.state(1).is_empty(), "two of four");
@@ -122,7 +122,7 @@ fn scenario_91_learners_are_added_promoted_and_removed() {
 
 #[test]
 fn truncating_a_reconfiguration_reverts_it() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.isolate(1);
     cluster.propose(1, &["members 1 "]);
     assert!(cluster.status(1).configuration.is_joint(), "it counts from the log on");
@@ -138,7 +138,7 @@ fn truncating_a_reconfiguration_reverts_it() {
 
 #[test]
 fn scenario_90_naming_a_member_again_changes_nothing() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.propose_only(1, &["members 1,2,3 "]);
     assert!(!cluster.status(1).configuration.is_joint());
     cluster.run(ms(300));
@@ -164,7 +164,7 @@ fn scenario_94_a_new_member_gets_an_election_timeout_to_respond() {
 
 #[test]
 fn scenarios_97_110_late_messages_of_a_removed_member_are_ignored() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.hold_disk(3);
     cluster.propose(1, &["a"]);
     cluster.propose(1, &["members 1,2 "]);
@@ -182,7 +182,7 @@ fn scenarios_97_110_late_messages_of_a_removed_member_are_ignored() {
 
 #[test]
 fn scenario_93_a_new_leader_ends_the_change_that_it_finds() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.propose_only(1, &["members 1,2 "]);
     [2, 3].into_iter().for_each(|id| cluster.hold_disk(id));
     cluster.flow();

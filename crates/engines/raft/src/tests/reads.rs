@@ -1,7 +1,7 @@
 //! Reads that must see earlier commits or proposals.
 
 use super::harness::{Cluster, Harness, Setup, item, ms};
-use super::{append, elected_in, follower, led_by_1, led_by_1_with, noop, successor_of_1};
+use super::{append, elected_in, follower, noop, successor_of_1};
 use crate::frames::Message;
 use crate::{Lease, Role};
 use base::{Machine, NodeId, Zxid};
@@ -16,7 +16,7 @@ fn scenarios_73_74_reads_at_the_leader_a_follower_and_a_learner() {
 
 #[test]
 fn a_read_takes_a_round_that_a_quorum_answers_and_many_share_it() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.propose(1, &["a"]);
     [2, 3].into_iter().for_each(|id| cluster.net.block(id, 1));
     let reads: Vec<_> = (0..50).map(|_| cluster.read(1, ReadLevel::Linearizable)).collect();
@@ -29,7 +29,7 @@ fn a_read_takes_a_round_that_a_quorum_answers_and_many_share_it() {
 
 #[test]
 fn scenario_82_a_leader_that_is_cut_off_answers_no_safe_read() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.isolate(1);
     let read = cluster.read(1, ReadLevel::Linearizable);
     let leader = successor_of_1(&mut cluster);
@@ -42,7 +42,7 @@ fn scenario_82_a_leader_that_is_cut_off_answers_no_safe_read() {
 /// heartbeat round before it answers a read.
 #[test]
 fn a_paused_leader_serves_no_stale_read() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.pause(1);
     let leader = successor_of_1(&mut cluster);
     cluster.propose(leader, &["b"]);
@@ -71,7 +71,7 @@ fn scenario_75_a_new_leader_waits_for_an_entry_of_its_own_term() {
 
 #[test]
 fn a_round_that_began_before_the_read_does_not_confirm_it() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     [2, 3].into_iter().for_each(|id| cluster.net.block(id, 1));
     let first = cluster.read(1, ReadLevel::Linearizable);
     let second = cluster.read(1, ReadLevel::Linearizable);
@@ -87,7 +87,8 @@ fn a_round_that_began_before_the_read_does_not_confirm_it() {
 /// A cluster led by member 1, with one committed entry and a lease that allows for 25 % clock
 /// drift.
 fn led_by_1_with_leases() -> Cluster {
-    let mut cluster = led_by_1_with(3, |setup| setup.lease = Some(Lease { drift_percent: 25 }));
+    let mut cluster =
+        Cluster::led_by_1_with(3, |setup| setup.lease = Some(Lease { drift_percent: 25 }));
     cluster.propose(1, &["a"]);
     cluster.run(ms(300));
     cluster
@@ -183,7 +184,8 @@ fn scenario_80_a_read_is_answered_by_the_quorum_that_is_left() {
 
 #[test]
 fn a_leader_that_sent_timeout_now_has_no_lease_in_that_term() {
-    let mut cluster = led_by_1_with(3, |setup| setup.lease = Some(Lease { drift_percent: 10 }));
+    let mut cluster =
+        Cluster::led_by_1_with(3, |setup| setup.lease = Some(Lease { drift_percent: 10 }));
     cluster.propose(1, &["a"]);
     cluster.pause(3);
     cluster.give(1, Input::TransferRequested { to: NodeId(3) });
@@ -201,7 +203,8 @@ fn a_leader_that_sent_timeout_now_has_no_lease_in_that_term() {
 
 #[test]
 fn a_voter_honours_the_lease_across_a_restart() {
-    let mut cluster = led_by_1_with(3, |setup| setup.lease = Some(Lease { drift_percent: 10 }));
+    let mut cluster =
+        Cluster::led_by_1_with(3, |setup| setup.lease = Some(Lease { drift_percent: 10 }));
     cluster.run(ms(200));
     cluster.isolate(1);
     [2, 3].into_iter().for_each(|id| cluster.restart(id));
@@ -213,7 +216,7 @@ fn a_voter_honours_the_lease_across_a_restart() {
 
 #[test]
 fn scenario_78_a_member_without_a_leader_refuses_reads() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.crash(1);
     cluster.flow();
     let read = cluster.read(2, ReadLevel::Linearizable);
@@ -229,7 +232,7 @@ fn a_proposed_read_waits_for_what_was_proposed_before_it() {
 
 #[test]
 fn a_sync_is_a_barrier_a_leader_that_is_cut_off_answers_none() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.propose(1, &["a"]);
     let read = cluster.read(1, ReadLevel::Proposed);
     cluster.run(ms(150));

@@ -1,7 +1,7 @@
 //! Recovery from durable state.
 
 use super::harness::{Cluster, Harness, ms};
-use super::{led_by_1, recover, successor_of_1};
+use super::{recover, successor_of_1};
 use crate::{Config, Durable, Raft};
 use base::{Lsn, Machine, NodeId, Rng, Time, Zxid};
 use broadcast::{Input, LinkId, Output, SlotKind};
@@ -22,7 +22,7 @@ fn a_whole_ensemble_that_is_restarted_has_all_that_was_acknowledged() {
 
 #[test]
 fn an_unsynced_tail_is_lost_and_retransmitted() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.hold_disk(3);
     cluster.propose(1, &["a", "b"]);
     cluster.crash_keeping(3, 1);
@@ -66,7 +66,7 @@ fn an_unrecoverable_log_is_refused_with_its_reason() {
 
 #[test]
 fn a_pause_and_late_messages_break_nothing() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.propose(1, &["a"]);
     cluster.pause(1);
     let leader = successor_of_1(&mut cluster);

@@ -1,7 +1,7 @@
 //! Replication and commitment.
 
 use super::harness::{Cluster, Harness, item, ms};
-use super::{append, entry, follower, led_by_1, led_by_1_with, started};
+use super::{append, entry, follower};
 use crate::frames::Message;
 use crate::{Replication, Role};
 use base::{NodeId, Zxid};
@@ -115,7 +115,7 @@ fn scenario_112_an_acknowledgement_waits_for_the_disk() {
 
 #[test]
 fn a_leader_counts_itself_when_its_disk_has_it_and_others_without() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     [2, 3].into_iter().for_each(|id| cluster.hold_disk(id));
     cluster.propose(1, &["a"]);
     assert_eq!(cluster.status(1).committed_at, Zxid(0), "its own disk is one of three");
@@ -182,7 +182,7 @@ fn scenario_50_a_commit_reaches_followers_at_once() {
 
 #[test]
 fn scenarios_51_116_refused_proposals_carry_their_reason() {
-    let mut cluster = started(1, |setup| setup.limits.uncommitted_bytes_max = 5);
+    let mut cluster = Cluster::started(1, |setup| setup.limits.uncommitted_bytes_max = 5);
     cluster.elect();
     cluster.hold_disk(1);
     let contexts = cluster.propose(1, &["a first one, however large"]);
@@ -199,7 +199,7 @@ fn scenarios_51_116_refused_proposals_carry_their_reason() {
 
 #[test]
 fn scenario_116_a_follower_refuses_proposals_and_a_deposed_leader_reports_it() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     let contexts = cluster.propose(2, &["a"]);
     let refused = Some(Some(Decision::Rejected(Refusal::NotPrimary)));
     assert_eq!(cluster.outcome(2, contexts[0]), refused);
@@ -218,7 +218,7 @@ fn scenario_116_a_follower_refuses_proposals_and_a_deposed_leader_reports_it() {
 
 #[test]
 fn scenario_115_a_proposal_with_unknown_outcome_is_applied_at_most_once() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     // One proposal that the next leader has, and one that it lacks.
     [2, 3].into_iter().for_each(|id| cluster.hold_disk(id));
     let contexts = cluster.propose(1, &["kept"]);
@@ -238,7 +238,7 @@ fn scenario_115_a_proposal_with_unknown_outcome_is_applied_at_most_once() {
 
 #[test]
 fn scenarios_56_58_the_window_bounds_the_frames_in_flight_to_a_silent_follower() {
-    let mut cluster = led_by_1_with(3, |setup| {
+    let mut cluster = Cluster::led_by_1_with(3, |setup| {
         (setup.limits.inflight_max, setup.limits.append_size_max) = (3, 1);
     });
     cluster.hold_disk(3);
@@ -321,7 +321,7 @@ fn scenario_107_two_appends_being_written_are_acknowledged_one_by_one() {
 
 #[test]
 fn scenario_109_a_leader_whose_disk_is_slow_is_replaced_and_keeps_what_was_decided() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.hold_disk(1);
     cluster.propose(1, &["a"]);
     assert_eq!(
@@ -359,7 +359,7 @@ fn scenario_59_a_follower_that_resumes_acknowledges_earlier_entries() {
 
 #[test]
 fn scenario_60_a_follower_that_comes_back_is_served_at_once() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.propose(1, &["a"]);
     cluster.restart(3);
     cluster.run(ms(600));
@@ -370,7 +370,7 @@ fn scenario_60_a_follower_that_comes_back_is_served_at_once() {
 
 #[test]
 fn scenario_54_a_batch_of_proposals_shares_one_frame() {
-    let mut cluster = led_by_1(2);
+    let mut cluster = Cluster::led_by_1(2);
     let texts: Vec<String> = (0..100).map(|n| n.to_string()).collect();
     let texts: Vec<&str> = texts.iter().map(String::as_str).collect();
     cluster.propose_only(1, &texts);
@@ -382,7 +382,7 @@ fn scenario_54_a_batch_of_proposals_shares_one_frame() {
 
 #[test]
 fn a_follower_stays_silent_after_a_disk_failure() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.give(2, Input::DiskFailed { at: base::Lsn(9) });
     assert_eq!(cluster.status(2).role, Role::Silent);
     cluster.propose(1, &["a"]);

@@ -1,14 +1,14 @@
 //! Snapshot transfer.
 
 use super::harness::{Cluster, Harness, is_state, ms};
-use super::{append, entry, follower, led_by_1_with, snapshot, started};
+use super::{append, entry, follower, snapshot};
 use crate::{Replication, Role};
 use base::NodeId;
 
 /// A cluster of three members that keep only one delivered entry in memory. Member 3 has missed
 /// nine entries.
 fn behind() -> Cluster {
-    let mut cluster = led_by_1_with(3, |setup| setup.limits.recent_entries = 1);
+    let mut cluster = Cluster::led_by_1_with(3, |setup| setup.limits.recent_entries = 1);
     cluster.propose(1, &["a"]);
     cluster.crash(3);
     for n in 0..9 {
@@ -176,7 +176,7 @@ fn nothing_is_appended_during_a_snapshot_transfer() {
 
 #[test]
 fn the_log_on_disk_is_compacted_after_a_checkpoint() {
-    let mut cluster = started(1, |setup| setup.limits.recent_entries = 10);
+    let mut cluster = Cluster::started(1, |setup| setup.limits.recent_entries = 10);
     cluster.elect();
     for n in 0..100 {
         cluster.propose(1, &[&format!("{n}")]);

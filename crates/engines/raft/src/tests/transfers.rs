@@ -1,7 +1,6 @@
 //! Leadership transfer.
 
 use super::harness::{Cluster, Harness, ms};
-use super::{led_by_1, led_by_1_with};
 use crate::Role;
 use base::NodeId;
 use broadcast::{Input, View};
@@ -13,7 +12,7 @@ fn transfer(cluster: &mut Cluster, from: u64, to: u64) {
 
 #[test]
 fn scenario_98_an_up_to_date_member_takes_over_at_once() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.propose(1, &["a"]);
     let began = cluster.now;
     transfer(&mut cluster, 1, 3);
@@ -24,7 +23,7 @@ fn scenario_98_an_up_to_date_member_takes_over_at_once() {
 
 #[test]
 fn scenarios_99_102_a_slow_member_is_brought_up_to_date_first() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.hold_disk(3);
     cluster.propose(1, &["a", "b"]);
     transfer(&mut cluster, 1, 3);
@@ -48,7 +47,7 @@ fn scenario_100_a_transfer_to_the_leader_a_non_member_or_a_learner_is_ignored() 
 
 #[test]
 fn scenario_101_a_transfer_times_out() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     cluster.isolate(3);
     transfer(&mut cluster, 1, 3);
     assert_eq!(cluster.primary(), None);
@@ -65,7 +64,7 @@ fn scenario_101_a_transfer_times_out() {
 #[test]
 fn scenario_103_a_later_term_ends_a_transfer() {
     let mut cluster =
-        led_by_1_with(3, |setup| (setup.pre_vote, setup.check_quorum) = (false, false));
+        Cluster::led_by_1_with(3, |setup| (setup.pre_vote, setup.check_quorum) = (false, false));
     cluster.hold_disk(3);
     cluster.propose(1, &["a"]);
     transfer(&mut cluster, 1, 3);
@@ -79,7 +78,7 @@ fn scenario_103_a_later_term_ends_a_transfer() {
 
 #[test]
 fn scenario_104_a_voter_that_is_being_removed_is_not_a_target() {
-    let mut cluster = led_by_1(3);
+    let mut cluster = Cluster::led_by_1(3);
     [2, 3].into_iter().for_each(|id| cluster.hold_disk(id));
     cluster.propose(1, &["members 1,2 "]);
     assert!(cluster.status(1).configuration.is_voter(NodeId(3)), "until the change ends");

@@ -38,8 +38,29 @@ impl<P: Protocol> Cluster<P> {
     /// Creates a cluster of running voters with the ids 1 to `size`.
     #[must_use]
     pub fn of(size: u64) -> Cluster<P> {
-        let mut cluster = Cluster::empty(&(1..=size).collect::<Vec<_>>(), &[]);
+        Self::started(size, |_| {})
+    }
+
+    /// Like [`Cluster::of`], but `tune` changes the settings before the members start.
+    #[must_use]
+    pub fn started(size: u64, tune: impl FnOnce(&mut P)) -> Cluster<P> {
+        let mut cluster = Self::empty(&(1..=size).collect::<Vec<_>>(), &[]);
+        tune(&mut cluster.setup);
         (1..=size).for_each(|id| cluster.start(id));
+        cluster
+    }
+
+    /// Like [`Cluster::of`], once member 1 leads and all members serve.
+    #[must_use]
+    pub fn led_by_1(size: u64) -> Cluster<P> {
+        Self::led_by_1_with(size, |_| {})
+    }
+
+    /// Like [`Cluster::started`], once member 1 leads and all members serve.
+    #[must_use]
+    pub fn led_by_1_with(size: u64, tune: impl FnOnce(&mut P)) -> Cluster<P> {
+        let mut cluster = Self::started(size, tune);
+        cluster.elect_one(1);
         cluster
     }
 
