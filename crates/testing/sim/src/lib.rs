@@ -38,7 +38,7 @@ mod options;
 mod outages;
 mod peers;
 mod power;
-mod programs;
+pub mod programs;
 mod reconfigure;
 mod replay;
 mod report;

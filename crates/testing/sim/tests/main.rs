@@ -11,9 +11,6 @@ mod fixed;
 mod ledger;
 mod members;
 mod operations;
-// The library has no test binary, so the unit tests of its programs run here.
-#[expect(dead_code, reason = "only the simulator runs whole programs")]
-#[path = "../src/programs/mod.rs"]
 mod programs;
 mod recipes;
 mod scenarios;

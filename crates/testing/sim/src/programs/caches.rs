@@ -258,33 +258,3 @@ impl Program for Caches {
         format!("{:?}", self.clients[at])
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::super::{Order, ProgramContext, ROOT};
-    use super::{alarm, last, program, tree};
-    use base::Rng;
-    use client_core::{Op, Request};
-    use std::time::Duration;
-
-    #[test]
-    fn final_znode_does_not_depend_on_writes_made_during_faults() {
-        let mut program = program(&mut Rng::new(0), 1);
-        let mut cx = ProgramContext {
-            rng: &mut Rng::new(0),
-            pace: Duration::from_secs(1),
-            is_calm: true,
-            has_even_clocks: true,
-            certain: vec![true],
-            numbers: &mut 0,
-            orders: Vec::new(),
-            marks: Vec::new(),
-        };
-        program.alarm(0, alarm::WRITE, &mut cx).unwrap();
-        let created = cx.orders.into_iter().filter_map(|order| {
-            let Order::Ask(_, Request::Write(Op::Create { path, .. })) = order else { return None };
-            Some(path)
-        });
-        assert_eq!(created.collect::<Vec<_>>(), [ROOT.to_owned(), tree(), last(0)]);
-    }
-}

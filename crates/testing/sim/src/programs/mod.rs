@@ -70,10 +70,10 @@ use std::time::Duration;
 use wire::Acl;
 
 /// Creates a program for a given number of clients.
-pub(crate) type Make = fn(&mut Rng, usize) -> Box<dyn Program>;
+pub type Make = fn(&mut Rng, usize) -> Box<dyn Program>;
 
 /// All programs, each with its name on the command line.
-pub(crate) const ALL: &[(&str, Make)] = &[
+pub const ALL: &[(&str, Make)] = &[
     ("caches", caches::program),
     ("locks", locks::program),
     ("semaphores", semaphores::program),
@@ -85,13 +85,14 @@ pub(crate) const ALL: &[(&str, Make)] = &[
 ];
 
 /// The parent of all znodes that programs create. The simulator records the changes under it.
-pub(crate) const ROOT: &str = "/recipes";
+pub const ROOT: &str = "/recipes";
 
-pub(crate) type Step = Result<(), Violation>;
+/// The outcome of a call to a program: an error if an invariant is violated.
+pub type Step = Result<(), Violation>;
 
 /// The behavior of the clients of one recipe, and the invariants among them.
 #[allow(unused_variables)] // the argument names document the methods
-pub(crate) trait Program {
+pub trait Program {
     /// Called when a client's process has started, or has opened a new session after its previous
     /// session ended.
     fn begin(&mut self, at: usize, cx: &mut ProgramContext<'_>) -> Step;
@@ -151,62 +152,74 @@ pub(crate) trait Program {
 
 /// A change below [`ROOT`] that the ensemble has decided.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Change {
-    pub(crate) zxid: i64,
-    pub(crate) path: String,
-    pub(crate) what: Changed,
+pub struct Change {
+    /// The zxid of the transaction that made the change.
+    pub zxid: i64,
+    /// The absolute path of the znode.
+    pub path: String,
+    /// The effect on the znode.
+    pub what: Changed,
 }
 
 /// What a change does to its znode.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Changed {
+pub enum Changed {
+    /// Created with this data.
     Created(Vec<u8>),
+    /// Its data was replaced with this data.
     Set(Vec<u8>),
     /// Deleted by a request, or because its session ended.
     Deleted,
 }
 
 /// An action that a program tells a client to take.
-pub(crate) enum Order {
+pub enum Order {
+    /// Start the recipe under this id.
     Begin(RecipeId, Box<dyn Recipe>),
+    /// Ask the recipe to stop.
     Stop(RecipeId),
+    /// Send the request, and pass its outcome to [`Program::answer`] with this id.
     Ask(u64, Request),
+    /// Call [`Program::alarm`] with this name after the delay.
     Alarm(Duration, u64),
 }
 
 /// The context through which a program observes the simulation and acts in it, for one client at a
 /// time.
-pub(crate) struct ProgramContext<'a> {
-    pub(crate) rng: &'a mut Rng,
+pub struct ProgramContext<'a> {
+    /// The run's random generator, which is a program's only source of randomness.
+    pub rng: &'a mut Rng,
     /// The mean time between two actions of a client.
-    pub(crate) pace: Duration,
+    pub pace: Duration,
     /// Whether all faults have ended, so that every client must be served within a bounded time.
-    pub(crate) is_calm: bool,
+    pub is_calm: bool,
     /// Whether the clocks of clients and members differ no more than the documentation allows.
-    pub(crate) has_even_clocks: bool,
+    pub has_even_clocks: bool,
     /// For each client, whether it can be sure that its session is alive.
-    pub(crate) certain: Vec<bool>,
+    pub certain: Vec<bool>,
     /// The last id assigned to a recipe or a request.
-    pub(crate) numbers: &'a mut u32,
-    pub(crate) orders: Vec<Order>,
-    pub(crate) marks: Vec<&'static str>,
+    pub numbers: &'a mut u32,
+    /// The actions that the program has requested, in order.
+    pub orders: Vec<Order>,
+    /// The occurrences that the program has counted with [`ProgramContext::mark`].
+    pub marks: Vec<&'static str>,
 }
 
 impl ProgramContext<'_> {
     /// Starts a recipe.
-    pub(crate) fn begin(&mut self, recipe: impl Recipe + 'static) -> RecipeId {
+    pub fn begin(&mut self, recipe: impl Recipe + 'static) -> RecipeId {
         let id = RecipeId(self.number());
         self.orders.push(Order::Begin(id, Box::new(recipe)));
         id
     }
 
     /// Asks a recipe to stop.
-    pub(crate) fn stop(&mut self, id: RecipeId) {
+    pub fn stop(&mut self, id: RecipeId) {
         self.orders.push(Order::Stop(id));
     }
 
     /// Sends a request. The events of a watch that it sets go to [`Program::watched`].
-    pub(crate) fn ask(&mut self, request: Request) -> u64 {
+    pub fn ask(&mut self, request: Request) -> u64 {
         let number = u64::from(self.number());
         self.orders.push(Order::Ask(number, request));
         number
@@ -214,18 +227,18 @@ impl ProgramContext<'_> {
 
     /// Schedules a call of [`Program::alarm`]. The delay is usually near `mean`, and occasionally
     /// much shorter or longer.
-    pub(crate) fn alarm(&mut self, mean: Duration, name: u64) {
+    pub fn alarm(&mut self, mean: Duration, name: u64) {
         let after = sim_kit::chance::around(self.rng, mean);
         self.orders.push(Order::Alarm(after, name));
     }
 
     /// Whether a client can be sure, by its own clock, that its session is alive at this moment.
-    pub(crate) fn is_certain(&self, at: usize) -> bool {
+    pub fn is_certain(&self, at: usize) -> bool {
         self.certain.get(at).is_some_and(|certain| *certain)
     }
 
     /// Counts an occurrence of `what` for the summary.
-    pub(crate) fn mark(&mut self, what: &'static str) {
+    pub fn mark(&mut self, what: &'static str) {
         self.marks.push(what);
     }
 
