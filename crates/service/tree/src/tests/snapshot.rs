@@ -2,6 +2,8 @@
 
 use super::model::{Kind, List, Op};
 use super::{apply, create, create_as, text, tree};
+use crate::index::{self, SHARDS};
+use crate::nodes::ROOT;
 use crate::{Config, RestoreError, Tree, TreeBuilder, Walk};
 use base::{Rng, Zxid};
 use jute::{Encode, Reader};
@@ -49,6 +51,36 @@ fn a_duplicate_is_found_at_any_distance() {
         for built in build_both(&Vec::from_iter(paths)) {
             let expected = RestoreError::Duplicate("/a/twin".into());
             assert_eq!(built.err(), Some(expected), "{between}, {after}");
+        }
+    }
+}
+
+/// All nodes belong to one group of `Unindexed`. The second duplicate is the last node of the
+/// group's first batch, or the first node of its second batch.
+#[test]
+fn a_duplicate_is_found_at_the_boundary_of_a_batch() {
+    // These repeat the private constants of `unindexed`.
+    const GROUPS: usize = 64;
+    const RUN: usize = 256;
+    let group = |name: &str| index::shard(index::hash(ROOT, name.as_bytes())) / (SHARDS / GROUPS);
+    let names = (0..u32::MAX).map(|n| n.to_string()).filter(|name| group(name) == group("twin"));
+    // The root is in no group, so a path's index is its position in the group, counted from 1.
+    let mut distinct = vec![String::new()];
+    distinct.extend(names.take(2 * RUN).map(|name| format!("/{name}")));
+    for (first, second) in [(1, RUN), (RUN - 1, RUN), (1, RUN + 1), (RUN, RUN + 1)] {
+        for last in [second, 2 * RUN] {
+            let case = format!("nodes {first} and {second} of {last}");
+            let mut paths = distinct[..=last].to_vec();
+            (paths[first], paths[second]) = ("/twin".to_owned(), "/twin".to_owned());
+            for built in build_both(&paths) {
+                assert_eq!(built.err(), Some(RestoreError::Duplicate("/twin".into())), "{case}");
+            }
+            // The node that completes the batch reports the duplicate. This shows that the cases
+            // are still at the boundary.
+            let mut builder = TreeBuilder::new(Config::default());
+            let failed = paths.iter().position(|path| builder.node(&node(path, -1)).is_err());
+            let batch_end = second.next_multiple_of(RUN);
+            assert_eq!(failed, (batch_end <= last).then_some(batch_end), "{case}");
         }
     }
 }
