@@ -75,7 +75,7 @@ const browser = await launchChromium();
 console.log(`${znodes} children of one parent, ${sessions} sessions\n`);
 await measureOpening(Object.values(views));
 await measureOpenViews([views.ensemble, views.parent, views.sessions]);
-await assertSessionsLive();
+await assertSessionsConnected();
 process.exit();
 
 /** Each session queues for a lock, so that it has an ephemeral znode and the lock view has rows. */
@@ -95,10 +95,24 @@ async function openSessions() {
   await Promise.all(Array.from({ length: SESSIONS_AT_ONCE }, openMore));
 }
 
-/** Sessions that expire during the run would make the results too good. */
-async function assertSessionsLive() {
-  const count = (await ensemble.servers[0].ask("mntr")).match(/^zk_ephemerals_count\t(\d+)$/m)?.[1];
-  assert(Number(count) >= sessions, `only ${count} ephemeral znodes remain`);
+/**
+ * Lost sessions or connections would make the results too good. A session outlives its connection
+ * by ten hours here, so its ephemeral znode does not show that it is still connected.
+ */
+async function assertSessionsConnected() {
+  const metrics = await ensemble.servers[0].ask("mntr");
+  // The server also counts `client`, and the connection that asks for the metrics.
+  const minimums = { num_alive_connections: sessions + 2, ephemerals_count: sessions };
+  for (const [name, minimum] of Object.entries(minimums)) {
+    const count = metrics.match(new RegExp(`^zk_${name}\\t(\\d+)$`, "m"))?.[1];
+    assert(Number(count) >= minimum, `zk_${name} is ${count}, expected at least ${minimum}`);
+  }
+}
+
+/** @param {Operator} tab */
+async function assertNoErrors(tab) {
+  assert.deepEqual(await tab.page.getByRole("alert").allTextContents(), []);
+  assert.deepEqual(tab.problems, []);
 }
 
 /**
@@ -126,8 +140,7 @@ async function open({ route, table }, ...flags) {
     ).jsonValue(),
   );
   const close = async () => {
-    assert.deepEqual(await operator.page.getByRole("alert").allTextContents(), []);
-    assert.deepEqual(operator.problems, []);
+    await assertNoErrors(operator);
     await operator.close();
     await process.kill("SIGTERM");
   };
@@ -168,9 +181,12 @@ async function measureOpenViews(views) {
     tabs.push(tab);
   }
   const calls = await recordCalls(tabs);
+  for (const tab of tabs) await assertNoErrors(tab);
   await browser.close();
   const [server] = ensemble.servers;
   await measureLatency(fixture, { server, process, calls, rate: values.rate, count: pairs });
+  // The console's own connections must not make up for lost ones in the final count.
+  await process.kill("SIGTERM");
 }
 
 /**
