@@ -424,6 +424,11 @@ impl Restore for Target<'_> {
         |node| tree::digest_of(&node.path, node.data, &node.stat)
     }
 
+    fn idle_work(&mut self) -> Box<dyn FnMut() -> bool + Send> {
+        let reserve = self.builder().reserve();
+        Box::new(move || reserve.refill())
+    }
+
     fn node_with_digest(&mut self, node: &NodeRecord<'_>, digest: u32) -> Result<(), Self::Error> {
         self.builder().node_with_digest(node, digest)
     }

@@ -7,10 +7,11 @@
 //! There are 16 classes per power of two, so at most 7% of a slot larger than 128 bytes is unused.
 //! An empty chunk is returned to the allocator.
 
+use crate::reserve::Chunks;
 use crate::slab::NONE;
 
 /// Bytes per chunk.
-const CHUNK_SIZE: usize = 64 * 1024;
+pub(crate) const CHUNK_SIZE: usize = 64 * 1024;
 /// Blobs longer than this many bytes have an allocation of their own.
 const SMALL_MAX: usize = 4096;
 const SLOT_BITS: u32 = 12;
@@ -53,6 +54,8 @@ pub(crate) struct Blobs {
     roomy: [u32; CLASSES],
     large: Vec<Box<[u8]>>,
     large_spare: Vec<u32>,
+    /// Where new chunks come from while a tree is being built.
+    pub(crate) reserve: Option<Chunks<u8>>,
 }
 
 impl Blobs {
@@ -63,6 +66,7 @@ impl Blobs {
             roomy: [NONE; CLASSES],
             large: Vec::new(),
             large_spare: Vec::new(),
+            reserve: None,
         }
     }
 
@@ -232,7 +236,8 @@ impl Blobs {
     }
 
     fn add_chunk(&mut self, class: u8) {
-        let bytes = vec![0; CHUNK_SIZE].into_boxed_slice();
+        let prepared = self.reserve.as_ref().and_then(Chunks::take);
+        let bytes = prepared.unwrap_or_else(|| vec![0; CHUNK_SIZE].into_boxed_slice());
         let chunk =
             Chunk { bytes, class, used: 0, fresh: 0, free: NO_SLOT, prev: NONE, next: NONE };
         let number = match self.spare.pop() {

@@ -48,6 +48,11 @@ impl Index {
         table.insert_unique(spread(place.hash), place, |place| spread(place.hash));
     }
 
+    /// Makes room for `additional` nodes in one table.
+    pub(crate) fn reserve(&mut self, shard: usize, additional: usize) {
+        self.shards[shard].reserve(additional, |place| spread(place.hash));
+    }
+
     /// Removes a node.
     pub(crate) fn remove(&mut self, hash: u64, node: u32) {
         let table = &mut self.shards[shard(hash)];

@@ -11,6 +11,7 @@
 use crate::blobs::{Blob, Blobs};
 use crate::index::{self, Index};
 use crate::listings::{Cached, Listings};
+use crate::reserve::Reserve;
 use crate::slab::{NONE, Slab, Slot};
 use jute::{put_buffer, put_int};
 use std::sync::OnceLock;
@@ -112,6 +113,12 @@ impl Nodes {
         let root = nodes.add_record(NONE, "", data, acl, stat);
         assert!(root == ROOT, "the first record is the root's");
         nodes
+    }
+
+    /// Sets where new chunks of memory come from first.
+    pub(crate) fn use_reserve(&mut self, reserve: Option<&Reserve>) {
+        self.records.reserve = reserve.map(|reserve| reserve.records.clone());
+        self.blobs.reserve = reserve.map(|reserve| reserve.blobs.clone());
     }
 
     pub(crate) fn len(&self) -> usize {
@@ -230,6 +237,11 @@ impl Nodes {
     #[inline]
     pub(crate) fn add_to_index(&mut self, hash: u64, node: u32) {
         self.index.insert(hash, node);
+    }
+
+    /// Makes room for `additional` nodes in one table of the index.
+    pub(crate) fn grow_index(&mut self, shard: usize, additional: usize) {
+        self.index.reserve(shard, additional);
     }
 
     /// Whether the index already has another node with the same parent and name as this linked

@@ -7,6 +7,7 @@
 use crate::foresight::Foreseen;
 use crate::nodes::{Nodes, ROOT};
 use crate::partial::Partial;
+use crate::reserve::Reserve;
 use crate::settings::SETTINGS_ACL_ID;
 use crate::tree::{Config, NodeIndex, Tree, data_size};
 use crate::unindexed::{Twin, Unindexed};
@@ -63,6 +64,14 @@ impl TreeBuilder {
     #[must_use]
     pub fn bulk(config: Config) -> TreeBuilder {
         TreeBuilder { unindexed: Unindexed::unbounded(), ..TreeBuilder::new(config) }
+    }
+
+    /// Returns a handle with which another thread can prepare memory for the nodes that follow.
+    /// Call it after the root has been added.
+    pub fn reserve(&mut self) -> Reserve {
+        let reserve = Reserve::default();
+        self.tree.nodes.use_reserve(Some(&reserve));
+        reserve
     }
 
     /// Adds a session, with its timeout in ms.
@@ -163,6 +172,7 @@ impl TreeBuilder {
         if !self.has_root {
             return Err(RestoreError::NoRoot);
         }
+        self.tree.nodes.use_reserve(None);
         self.update_index()?;
         (self.tree.last_zxid, self.tree.last_txn) = (last_zxid, last_zxid);
         self.tree.acls.purge();

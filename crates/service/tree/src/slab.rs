@@ -2,6 +2,7 @@
 //!
 //! The free list is threaded through the freed records, so freeing needs no memory.
 
+use crate::reserve::Chunks;
 use std::ops::{Index, IndexMut};
 
 /// No record: the end of a list, or a null link.
@@ -28,11 +29,18 @@ pub(crate) struct Slab<T> {
     free: u32,
     /// The first slot that was never used.
     fresh: u32,
+    /// Where new chunks come from while a tree is being built.
+    pub(crate) reserve: Option<Chunks<T>>,
+}
+
+/// A chunk of unused slots.
+pub(crate) fn chunk<T: Slot>() -> Box<[T]> {
+    vec![T::EMPTY; CHUNK].into_boxed_slice()
 }
 
 impl<T: Slot> Slab<T> {
     pub(crate) fn new() -> Slab<T> {
-        Slab { chunks: Vec::new(), free: NONE, fresh: 0 }
+        Slab { chunks: Vec::new(), free: NONE, fresh: 0, reserve: None }
     }
 
     /// Stores `value`, and returns its index.
@@ -41,7 +49,7 @@ impl<T: Slot> Slab<T> {
             let place = self.fresh;
             assert!(place < NONE, "the tree holds at most 2^32 - 1 records");
             if place as usize == self.chunks.len() * CHUNK {
-                self.chunks.push(vec![T::EMPTY; CHUNK].into_boxed_slice());
+                self.grow();
             }
             self.fresh += 1;
             place
@@ -52,6 +60,11 @@ impl<T: Slot> Slab<T> {
         };
         self[place] = value;
         place
+    }
+
+    #[cold]
+    fn grow(&mut self) {
+        self.chunks.push(self.reserve.as_ref().and_then(Chunks::take).unwrap_or_else(chunk));
     }
 
     /// Frees a slot.

@@ -8,8 +8,10 @@ use crate::nodes::Nodes;
 
 /// The number of groups. With ten million nodes, the tables of one group take 2.4 MB.
 const GROUPS: usize = 64;
+/// The number of tables of the index per group.
+pub(crate) const TABLES: usize = SHARDS / GROUPS;
 /// The number of nodes whose cache misses the processor is given the chance to overlap.
-const RUN: usize = 256;
+pub(crate) const RUN: usize = 256;
 
 /// A node whose parent already has a child with the same name.
 pub(crate) struct Twin(pub(crate) u32);
@@ -36,7 +38,7 @@ impl Unindexed {
     /// Queues a linked node. `hash` is [`index::hash`] of its parent and name.
     #[inline]
     pub(crate) fn push(&mut self, nodes: &mut Nodes, hash: u64, node: u32) -> Result<(), Twin> {
-        let group = &mut self.groups[index::shard(hash) / (SHARDS / GROUPS)];
+        let group = &mut self.groups[index::shard(hash) / TABLES];
         group.push((hash, node));
         if group.len() >= self.group_len_max {
             add(nodes, group)?;
@@ -48,23 +50,41 @@ impl Unindexed {
     /// Adds all waiting nodes to the index. Each group is freed at once, so that the next group's
     /// tables can use its memory.
     pub(crate) fn flush(&mut self, nodes: &mut Nodes) -> Result<(), Twin> {
-        self.groups.iter_mut().try_for_each(|group| add(nodes, &std::mem::take(group)))
+        let mut tables = [const { Vec::new() }; TABLES];
+        for (number, group) in self.groups.iter_mut().map(std::mem::take).enumerate() {
+            if group.len() <= RUN {
+                add(nodes, &group)?;
+                continue;
+            }
+            // One table fits in the fastest cache, and grows only once.
+            for (hash, node) in group {
+                tables[index::shard(hash) % TABLES].push((hash, node));
+            }
+            for (shard, table) in (number * TABLES..).zip(&mut tables) {
+                nodes.grow_index(shard, table.len());
+                insert(nodes, table)?;
+                table.clear();
+            }
+        }
+        Ok(())
     }
 }
 
-fn add(nodes: &mut Nodes, group: &[(u64, u32)]) -> Result<(), Twin> {
-    for run in group.chunks(RUN) {
-        // The first pass almost never finds a twin. It loads the index entries into the CPU cache
-        // for the second pass.
-        if let Some(&(_, twin)) = run.iter().find(|&&(hash, node)| nodes.has_twin(hash, node)) {
-            return Err(Twin(twin));
+/// Adds at most [`RUN`] nodes to tables that are probably not in the CPU cache.
+fn add(nodes: &mut Nodes, run: &[(u64, u32)]) -> Result<(), Twin> {
+    // This pass almost never finds a twin. It loads the index entries into the cache.
+    match run.iter().find(|&&(hash, node)| nodes.has_twin(hash, node)) {
+        Some(&(_, twin)) => Err(Twin(twin)),
+        None => insert(nodes, run),
+    }
+}
+
+fn insert(nodes: &mut Nodes, waiting: &[(u64, u32)]) -> Result<(), Twin> {
+    for &(hash, node) in waiting {
+        if nodes.has_twin(hash, node) {
+            return Err(Twin(node));
         }
-        for &(hash, node) in run {
-            if nodes.has_twin(hash, node) {
-                return Err(Twin(node));
-            }
-            nodes.add_to_index(hash, node);
-        }
+        nodes.add_to_index(hash, node);
     }
     Ok(())
 }

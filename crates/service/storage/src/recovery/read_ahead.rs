@@ -1,14 +1,15 @@
 //! Reads the nodes of a large snapshot on a second thread.
 //!
 //! That thread reads, decompresses, verifies and decodes the file, and computes the nodes' digests.
-//! This is about half of the work of loading a tree. The calling thread only builds the tree.
+//! The calling thread only builds the tree. That usually takes longer, so the reading thread spends
+//! its spare time on [`Restore::idle_work`].
 //!
 //! Guarantee: the target gets the same nodes, and the caller the same error, as with one thread.
 
 use super::restore::{Restore, SkipReason};
 use crate::snapshot::{SnapshotItem, SnapshotReader, SnapshotTrailer};
 use crate::{Disk, Error};
-use std::sync::mpsc::{Receiver, Sender, channel};
+use std::sync::mpsc::{Receiver, RecvError, Sender, TryRecvError, channel};
 use std::thread;
 use wire::{NodeRecord, StatPersisted};
 
@@ -39,11 +40,11 @@ pub(super) fn feed_nodes<D: Disk, R: Restore>(
     reader: &mut SnapshotReader<D>,
     target: &mut R,
 ) -> Result<Option<SnapshotTrailer>, SkipReason<R::Error>> {
-    let digest_of = target.digest_function();
+    let (digest_of, mut idle_work) = (target.digest_function(), target.idle_work());
     thread::scope(|scope| {
         // Both channels close when this closure returns, which ends the thread.
         let ((to_reader, empty), (to_target, full)) = (channel(), channel());
-        let read = move || read(reader, digest_of, &empty, &to_target);
+        let read = move || read(reader, digest_of, &mut idle_work, &empty, &to_target);
         let thread = thread::Builder::new().name("snapshot-read".to_owned());
         if thread.spawn_scoped(scope, read).is_err() {
             return Ok(None);
@@ -65,10 +66,19 @@ pub(super) fn feed_nodes<D: Disk, R: Restore>(
 fn read<D: Disk>(
     reader: &mut SnapshotReader<D>,
     digest_of: fn(&NodeRecord<'_>) -> u32,
+    idle_work: &mut dyn FnMut() -> bool,
     empty: &Receiver<Batch>,
     full: &Sender<Batch>,
 ) {
-    for mut batch in empty {
+    loop {
+        let mut batch = match empty.try_recv() {
+            Ok(batch) => batch,
+            Err(TryRecvError::Empty) if idle_work() => continue,
+            Err(_) => match empty.recv() {
+                Ok(batch) => batch,
+                Err(RecvError) => return,
+            },
+        };
         batch.refill(reader, digest_of);
         let is_last = batch.end.is_some();
         if full.send(batch).is_err() || is_last {

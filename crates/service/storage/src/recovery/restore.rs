@@ -57,6 +57,12 @@ pub trait Restore {
         |_| 0
     }
 
+    /// Work that the thread that reads a large snapshot does for the target whenever it is ahead.
+    /// Each call does a small step, and returns whether there is more to do for now.
+    fn idle_work(&mut self) -> Box<dyn FnMut() -> bool + Send> {
+        Box::new(|| false)
+    }
+
     /// Called instead of [`Restore::node`] for most nodes of a large snapshot.
     ///
     /// # Errors

@@ -251,6 +251,7 @@ impl<D: Disk> SnapshotReader<D> {
 
     /// Reads a length field. `at` is the field's offset from the current position. A null length
     /// counts as 0.
+    #[inline]
     fn length_at(&mut self, at: usize) -> Result<usize, Error> {
         self.need(at + 4)?;
         match Reader::new(&self.source.ready()[at..]).int() {
@@ -260,15 +261,18 @@ impl<D: Disk> SnapshotReader<D> {
         }
     }
 
+    #[inline]
     fn need(&mut self, size: usize) -> Result<(), Error> {
         if self.fill(size)? { Ok(()) } else { Err(self.corrupt(Damage::Missing)) }
     }
 
+    #[inline]
     fn fill(&mut self, size: usize) -> Result<bool, Error> {
         let at = self.source.position();
         self.source.fill(size).map_err(|error| failed(&self.path, at, error))
     }
 
+    #[cold]
     fn corrupt(&self, damage: Damage) -> Error {
         self.corrupt_at(self.source.position(), damage)
     }
@@ -288,6 +292,7 @@ fn decode_node<'a>(r: &mut Reader<'a>) -> Result<NodeRecord<'a>, jute::Error> {
 }
 
 /// Converts an I/O error: decompression errors mean corruption, and disk errors stay I/O errors.
+#[cold]
 fn failed(path: &Path, offset: u64, error: io::Error) -> Error {
     let is_damage = matches!(
         error.kind(),

@@ -77,10 +77,13 @@ impl<F: DiskFile> Source<F> {
     }
 
     /// Reads until `size` bytes are available. Returns false if the stream ends first.
+    #[inline]
     pub(super) fn fill(&mut self, size: usize) -> io::Result<bool> {
-        if self.ready().len() >= size {
-            return Ok(true);
-        }
+        if self.filled - self.done >= size { Ok(true) } else { self.refill(size) }
+    }
+
+    #[cold]
+    fn refill(&mut self, size: usize) -> io::Result<bool> {
         self.checksum();
         self.window.copy_within(self.done..self.filled, 0);
         self.filled -= self.done;

@@ -2,8 +2,9 @@
 
 use super::model::{Kind, List, Op};
 use super::{apply, create, create_as, text, tree};
-use crate::index::{self, SHARDS};
+use crate::index;
 use crate::nodes::ROOT;
+use crate::unindexed::{RUN, TABLES};
 use crate::{Config, RestoreError, Tree, TreeBuilder, Walk};
 use base::{Rng, Zxid};
 use jute::{Encode, Reader};
@@ -27,6 +28,23 @@ fn malformed_snapshot_is_rejected() {
     assert!(builder.finish(Zxid(1)).is_ok());
     let empty = TreeBuilder::new(Config::default()).finish(Zxid(0));
     assert_eq!(empty.err(), Some(RestoreError::NoRoot));
+}
+
+/// The reserve's chunks are not zeroed. The tree uses them up, and continues without.
+#[test]
+fn tree_in_reserved_memory_has_the_same_nodes() {
+    let mut builder = TreeBuilder::bulk(Config::default());
+    builder.node(&node("", -1)).unwrap();
+    let reserve = builder.reserve();
+    while reserve.refill() {}
+    let paths = Vec::from_iter((0..40_000).map(|n| format!("/{n:070}")));
+    paths.iter().for_each(|path| builder.node(&node(path, -1)).unwrap());
+    assert!(reserve.records.take().is_none() && reserve.blobs.take().is_none(), "it was used");
+    let tree = builder.finish(Zxid(1)).unwrap();
+    for path in &paths {
+        let found = tree.nodes.find(path).expect("the node is in the index");
+        assert_eq!(tree.nodes.blob(found).data, Some(&b"x"[..]));
+    }
 }
 
 /// Builds a tree with each kind of builder.
@@ -59,10 +77,7 @@ fn a_duplicate_is_found_at_any_distance() {
 /// group's first batch, or the first node of its second batch.
 #[test]
 fn a_duplicate_is_found_at_the_boundary_of_a_batch() {
-    // These repeat the private constants of `unindexed`.
-    const GROUPS: usize = 64;
-    const RUN: usize = 256;
-    let group = |name: &str| index::shard(index::hash(ROOT, name.as_bytes())) / (SHARDS / GROUPS);
+    let group = |name: &str| index::shard(index::hash(ROOT, name.as_bytes())) / TABLES;
     let names = (0..u32::MAX).map(|n| n.to_string()).filter(|name| group(name) == group("twin"));
     // The root is in no group, so a path's index is its position in the group, counted from 1.
     let mut distinct = vec![String::new()];
