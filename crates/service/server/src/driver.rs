@@ -65,8 +65,10 @@ pub(crate) struct Driver {
     /// A journal that has failed. Dropping it may block on the disk, so that is deferred to
     /// [`Driver::close`], when the server stops.
     failed_journal: Option<Box<dyn Ledger>>,
-    hub: Arc<Hub>,
+    /// Declared before `hub`, so that a stopping server closes its connections before it frees its
+    /// tree. A Totem ring waits for this member until they are closed.
     peers: Peers,
+    hub: Arc<Hub>,
     /// This server's view of the ensemble: initially as configured, then updated by each
     /// reconfiguration. `None` on a standalone server.
     ensemble: Option<Box<Ensemble>>,

@@ -28,6 +28,7 @@ mod events;
 mod export;
 mod facts;
 mod failure;
+mod fairness;
 mod handle;
 mod hub;
 mod inbox;

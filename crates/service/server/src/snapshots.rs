@@ -120,10 +120,15 @@ impl Snapshots {
     }
 }
 
-/// The pause after a step. If the step wrote to the disk, the pause lasts half as long as the step
+/// Pauses after a step. If the step wrote to the disk, the pause lasts half as long as the step
 /// did, so that log syncs get their share of the disk.
-fn rest_after(took: Duration) -> Duration {
-    if took < WRITE_TIME_MIN { Duration::ZERO } else { (took / 2).min(REST_MAX) }
+fn rest_after(took: Duration) {
+    if took < WRITE_TIME_MIN {
+        // A worker that shares this processor would otherwise wait for a whole time slice.
+        thread::yield_now();
+    } else {
+        thread::sleep((took / 2).min(REST_MAX));
+    }
 }
 
 fn count_failure(service: &Service) {
@@ -149,7 +154,7 @@ pub(crate) fn take<D: Disk>(
         let began = Instant::now();
         let more = task.look(&hub.tree());
         task.write().map_err(failed)?;
-        thread::sleep(rest_after(began.elapsed()));
+        rest_after(began.elapsed());
         if !more {
             break;
         }

@@ -25,6 +25,7 @@ mod word;
 pub(crate) use handshake::{Handshakes, begin, detect};
 pub(crate) use stream::Stream;
 
+use crate::fairness::yield_to_sockets;
 use crate::service::{Seat, Service};
 use crate::sync::lock;
 use crate::table::Entry;
@@ -247,8 +248,7 @@ impl Future for ConnectionTask {
                 Turn::End => return Poll::Ready(()),
             }
         }
-        cx.waker().wake_by_ref();
-        Poll::Pending
+        yield_to_sockets(cx)
     }
 }
 

@@ -14,6 +14,7 @@ use super::login::Line;
 use super::outgoing::{Next, write_some};
 use super::socket::Opened;
 use super::source::Source;
+use crate::fairness::yield_to_sockets;
 use crate::listener::canonical;
 use crate::service::Worker;
 use broadcast::{Channel, LinkId};
@@ -200,8 +201,7 @@ impl Task {
                 },
             }
         }
-        cx.waker().wake_by_ref();
-        Poll::Pending
+        yield_to_sockets(cx)
     }
 
     /// Writes once. Returns false if there is nothing to write.
@@ -307,8 +307,7 @@ impl Task {
                 return Poll::Ready(());
             }
         }
-        cx.waker().wake_by_ref();
-        Poll::Pending
+        yield_to_sockets(cx)
     }
 
     fn poll_end(&mut self, cx: &mut Context<'_>) -> Poll<()> {
@@ -317,8 +316,7 @@ impl Task {
                 return Poll::Ready(());
             }
         }
-        cx.waker().wake_by_ref();
-        Poll::Pending
+        yield_to_sockets(cx)
     }
 
     fn tell_down(&mut self, reason: String) {
