@@ -190,7 +190,7 @@ impl Paxos {
             leader.readmit(core, now, out);
         }
         leader.settle_reads(core, now, out);
-        leader.replicate(core, out);
+        leader.replicate(core, now, out);
         leader.settle_hand_over(core, out);
         self.settle_removal(out);
     }

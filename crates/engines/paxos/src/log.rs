@@ -260,7 +260,8 @@ impl Log {
             return;
         }
         assert!(upto <= self.last(), "only slots in the log can be chosen");
-        out.reserve((upto - self.chosen) as usize);
+        let count = (upto - self.chosen) as usize;
+        out.reserve(count);
         while self.chosen < upto {
             let part = self.votes.open(self.chosen + 1);
             let from = (self.chosen + 1 - part.run.first) as usize;
@@ -294,7 +295,7 @@ impl Log {
             self.open_bytes -= bytes;
             self.chosen_bytes += bytes;
         }
-        self.trim(journal);
+        self.trim(Retention::drops_max(count), journal);
         self.retention.needed_behind = None;
     }
 
@@ -314,9 +315,9 @@ impl Log {
 
     /// Drops the oldest delivered values from memory, one whole run at a time, while the log
     /// exceeds a retention limit of [`replication::Limits`].
-    fn trim(&mut self, journal: &Persisted) {
+    fn trim(&mut self, drops_max: usize, journal: &Persisted) {
         let delivered = self.delivered();
-        loop {
+        for _ in 0..drops_max {
             let Some(Part { run, lsn, end, .. }) = self.votes.parts().next() else { return };
             let (last, bytes) = (run.last(), run.item_bytes);
             if last > delivered || *lsn > journal.durable {

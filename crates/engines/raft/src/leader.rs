@@ -153,7 +153,7 @@ impl Raft {
         }
         leader.become_primary(&mut self.core, out);
         leader.settle_reads(&mut self.core, now, out);
-        leader.replicate(&mut self.core, out);
+        leader.replicate(&mut self.core, now, out);
         leader.settle_transfer(&mut self.core, out);
         self.settle_removal(now, out);
     }

@@ -171,6 +171,19 @@ impl Progress {
         }
     }
 
+    /// Whether the backlog that follows a snapshot is being paced, and the next frame must wait.
+    /// Other followers are not paced, because the leader does not keep entries for them.
+    pub(crate) fn is_paused(&self, now: Time) -> bool {
+        self.is_restoring && self.window.is_paused(now)
+    }
+
+    /// Paces the backlog that follows a snapshot, after a frame of this many bytes.
+    pub(crate) fn pause_after(&mut self, bytes: usize, now: Time) {
+        if self.is_restoring {
+            self.window.pause_after(bytes, now);
+        }
+    }
+
     /// Records a sent `Append` with its last index and the bytes of its entries.
     pub(crate) fn sent(&mut self, last: u64, bytes: usize) {
         match &mut self.state {

@@ -349,6 +349,7 @@ impl Log {
     pub fn deliver(&mut self, journal: &Persisted, out: &mut Vec<Output>) {
         let due = self.offset(self.delivered)..self.offset(self.committed);
         self.delivered = self.committed;
+        let drops_max = Retention::drops_max(due.len());
         out.reserve(due.len());
         for entry in self.entries.range_mut(due) {
             let context = entry.context.take();
@@ -363,7 +364,7 @@ impl Log {
                 Payload::NoOp | Payload::Configuration(_) => {}
             }
         }
-        self.trim(journal);
+        self.trim(drops_max, journal);
     }
 
     fn deliver_silently(&mut self, upto: u64) {
@@ -384,8 +385,9 @@ impl Log {
     }
 
     /// Drops the oldest delivered entries from memory while they exceed [`crate::Limits`].
-    fn trim(&mut self, journal: &Persisted) {
-        while let Some(first) = self.entries.front().filter(|_| self.delivered > self.base.index)
+    fn trim(&mut self, drops_max: usize, journal: &Persisted) {
+        let upto = self.delivered.min(self.base.index + drops_max as u64);
+        while let Some(first) = self.entries.front().filter(|_| self.base.index < upto)
             && let rest = self.delivered_weight - first.payload.weight()
             && self.retention.lets_go(self.base.index + 1, rest, self.delivered_bytes)
             && let Some(entry) = self.entries.pop_front_if(|entry| entry.lsn <= journal.durable)

@@ -25,6 +25,13 @@ impl Retention {
         Retention { entries, bytes, needed_behind: None }
     }
 
+    /// How many entries a log drops at most after it has delivered this many. When a member has
+    /// caught up, freeing its whole backlog at once would delay the clients.
+    #[must_use]
+    pub const fn drops_max(delivered: usize) -> usize {
+        delivered + EXTRA_DROPS_MAX
+    }
+
     /// Whether the entries up to `last` may be dropped. `rest` is the number of delivered entries
     /// after them, and `bytes` is the total size of all delivered entries.
     #[must_use]
@@ -40,6 +47,8 @@ impl Retention {
 /// The factor by which the byte limit grows while a member catches up. With the default limit this
 /// allows 256 MiB, or more than a million small writes.
 const CATCHING_UP_TIMES: usize = 4;
+/// Freeing this many entries takes about half a millisecond.
+const EXTRA_DROPS_MAX: usize = 1024;
 
 #[cfg(test)]
 mod tests {

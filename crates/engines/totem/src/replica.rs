@@ -114,6 +114,8 @@ pub struct Replica {
     proposed: VecDeque<(Context, Items)>,
     reads: Reads,
     fetching: Option<Fetching>,
+    /// The committed zxid when this member last sent entries to a member that is catching up.
+    backlog_sent_at: Option<base::Zxid>,
     /// The last configuration known to be committed, with a log index at which it is in effect.
     members: (u64, Arc<replication::Configuration>),
     /// The nodes that may form a ring with this member. The set does not necessarily include this
@@ -243,6 +245,7 @@ impl Replica {
             proposed: VecDeque::new(),
             reads: Reads::default(),
             fetching: None,
+            backlog_sent_at: None,
             members,
             around: Arc::default(),
             is_around_new: true,

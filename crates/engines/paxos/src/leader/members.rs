@@ -131,7 +131,7 @@ impl Leader {
         if key.1 {
             let is_gone = |node: &NodeId| !members.configuration.is_member(*node);
             let gone: Vec<NodeId> = self.peers.keys().copied().filter(is_gone).collect();
-            self.replicate(core, out);
+            self.replicate(core, now, out);
             gone.iter().for_each(|node| drop(self.peers.remove(node)));
             if self.transfer.target().is_some_and(|to| !members.is_voter(to)) {
                 self.transfer.cancel();

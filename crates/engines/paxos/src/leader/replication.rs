@@ -252,14 +252,17 @@ impl Leader {
     }
 
     /// Sends every member as much as its window allows.
-    pub(super) fn replicate(&mut self, core: &mut Core, out: &mut Vec<Output>) {
+    pub(super) fn replicate(&mut self, core: &mut Core, now: Time, out: &mut Vec<Output>) {
         let mut shared: Option<Shared> = None;
         let (ballot, proposed, chosen) = (self.ballot, self.proposed, core.log.chosen());
         for (node, progress) in &mut self.peers {
             if progress.state != Replication::Streaming {
                 continue;
             }
-            while may_send(core, progress, proposed) {
+            let has_backlog = progress.needs_after().is_some();
+            while may_send(core, progress, proposed)
+                && !(has_backlog && progress.window.is_paused(now))
+            {
                 let first = progress.next;
                 if first <= core.log.base() {
                     send_state(core, ballot, *node, progress, out);
@@ -268,6 +271,9 @@ impl Leader {
                 let again = shared.take().filter(|shared| shared.first == first);
                 let accept = again.unwrap_or_else(|| encode(core, ballot, first, proposed));
                 send(core, *node, progress, &accept, chosen, out);
+                if has_backlog {
+                    progress.window.pause_after(accept.size, now);
+                }
                 shared = Some(accept);
             }
             let upto = chosen.min(progress.next.saturating_sub(1));

@@ -10,6 +10,7 @@ use crate::status::Role;
 use base::{NodeId, Zxid};
 use broadcast::View;
 use replication::ReadIndex;
+use sim_kit::cluster::scenarios;
 
 /// A cluster of three members that keep only one delivered entry in memory. Member 3 has missed
 /// nine entries.
@@ -232,7 +233,10 @@ fn scenarios_29_67_the_log_on_disk_is_compacted_after_a_checkpoint_or_kept() {
 
 #[test]
 fn one_snapshot_is_enough_under_write_load() {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    (cluster.setup.limits.recent_entries, cluster.setup.limits.append_size_max) = (1, 100);
-    sim_kit::cluster::scenarios::one_state_is_enough_beside_writes(cluster);
+    for check in [scenarios::one_state_is_enough_beside_writes, scenarios::backlog_is_sent_in_steps]
+    {
+        let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
+        (cluster.setup.limits.recent_entries, cluster.setup.limits.append_size_max) = (1, 100);
+        check(cluster);
+    }
 }

@@ -23,11 +23,11 @@ struct Shared {
 
 impl Leader {
     /// Sends every follower as much as its window allows.
-    pub(super) fn replicate(&mut self, core: &mut Core, out: &mut Vec<Output>) {
+    pub(super) fn replicate(&mut self, core: &mut Core, now: Time, out: &mut Vec<Output>) {
         let mut shared = None;
         for (node, progress) in &mut self.peers {
             if may_append(core, progress) || commit_due(core, progress).is_some() {
-                replicate_to(core, *node, progress, &mut shared, out);
+                replicate_to(core, *node, progress, &mut shared, now, out);
             }
         }
     }
@@ -72,11 +72,12 @@ fn replicate_to(
     node: NodeId,
     progress: &mut Progress,
     shared: &mut Option<Shared>,
+    now: Time,
     out: &mut Vec<Output>,
 ) {
     let Some(link) = core.links.to(node) else { return };
     let committed = core.log.committed();
-    while may_append(core, progress) {
+    while may_append(core, progress) && !progress.is_paused(now) {
         let prev = progress.next - 1;
         let Some(prev_term) = core.log.term(prev) else {
             return send_snapshot(core, node, progress, link, out);
@@ -92,6 +93,7 @@ fn replicate_to(
         let again = shared.take().filter(|shared| shared.prev == prev);
         let append = again.unwrap_or_else(|| encode(core, prev, prev_term));
         progress.sent(append.last, append.size);
+        progress.pause_after(append.size, now);
         progress.commit_sent = progress.commit_sent.max(committed.min(append.last));
         core.links.send_frame(link, append.frame.clone(), Lsn::ZERO, out);
         *shared = Some(append);

@@ -4,6 +4,7 @@ use super::harness::{Cluster, Harness, is_state, ms};
 use super::{append, entry, follower, snapshot};
 use crate::{Replication, Role};
 use base::NodeId;
+use sim_kit::cluster::scenarios;
 
 /// A cluster of three members that keep only one delivered entry in memory. Member 3 has missed
 /// nine entries.
@@ -193,9 +194,12 @@ fn the_log_on_disk_is_compacted_after_a_checkpoint() {
 
 #[test]
 fn one_snapshot_is_enough_under_write_load() {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    (cluster.setup.limits.recent_entries, cluster.setup.limits.append_size_max) = (1, 100);
-    sim_kit::cluster::scenarios::one_state_is_enough_beside_writes(cluster);
+    for check in [scenarios::one_state_is_enough_beside_writes, scenarios::backlog_is_sent_in_steps]
+    {
+        let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
+        (cluster.setup.limits.recent_entries, cluster.setup.limits.append_size_max) = (1, 100);
+        check(cluster);
+    }
 }
 
 #[test]

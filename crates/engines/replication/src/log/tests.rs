@@ -125,3 +125,15 @@ fn each_item_of_a_batch_counts_for_retention() {
     log.deliver(&Persisted::default(), &mut Vec::new());
     assert_eq!(log.base().0, 8, "two entries have the last four items");
 }
+
+#[test]
+fn a_backlog_that_is_no_longer_needed_is_dropped_in_steps() {
+    let slots: Vec<(u64, u64)> = (1..=3003).map(|index| (index, 1)).collect();
+    let mut log = log(&slots, 0);
+    log.retention = Retention { needed_behind: Some(0), ..Retention::new(4, usize::MAX) };
+    for (committed, base) in [(3000, 0), (3001, 1025), (3002, 2050), (3003, 2999)] {
+        log.commit(committed);
+        log.deliver(&Persisted::default(), &mut Vec::new());
+        assert_eq!(log.base().0, base, "after entry {committed}");
+    }
+}

@@ -72,9 +72,20 @@ impl Replica {
             return self.send_state(link, out);
         };
         let (first, decided) = (last + 1, self.log.committed());
-        let entries = self.piece(first, decided);
+        let mut entries = self.piece(first, decided);
+        let upto = self.log.at(last).0 + self.backlog_items_max();
+        entries.truncate(entries.partition_point(|entry| entry.at.0 <= upto).max(1));
         let is_all = last + entries.len() as u64 >= decided;
         self.send_on_link(link, LinkMessage::Entries { first, entries, is_all }, out);
+    }
+
+    /// How many items the next batch for a member that is catching up may have. That member is in
+    /// the ring, which waits while it applies a batch. So a batch is small, but several times what
+    /// the ring has committed since the previous batch, or else the member might never catch up.
+    fn backlog_items_max(&mut self) -> i64 {
+        let committed = self.log.committed_at();
+        let previous = self.backlog_sent_at.replace(committed).unwrap_or(committed);
+        BACKLOG_ITEMS + BACKLOG_FACTOR * (committed.0 - previous.0).max(0)
     }
 
     /// Appends the entries of a [`LinkMessage::Entries`], unless the message responds to an
@@ -106,6 +117,7 @@ impl Replica {
         if self.log.committed() == 0 {
             return; // the requester will retry
         }
+        self.backlog_sent_at = None;
         let (index, epoch, at, configuration) = self.log.sendable(&self.journal);
         let (history, configuration) =
             (self.greeted_history(), Configuration::clone(&configuration));
@@ -210,3 +222,8 @@ impl Replica {
         }
     }
 }
+
+/// The items per batch while the ring is idle. Applying them takes a few milliseconds.
+const BACKLOG_ITEMS: i64 = 1024;
+/// The items that are added to a batch for each item committed since the previous batch.
+const BACKLOG_FACTOR: i64 = 4;

@@ -84,6 +84,13 @@ impl<P: Protocol> Cluster<P> {
         self.flow();
     }
 
+    /// Like [`Cluster::release_disk`], but runs in single steps. Returns the highest value that
+    /// `measure` had after any step.
+    pub fn release_disk_measuring(&mut self, id: u64, measure: impl Fn(&Self) -> usize) -> usize {
+        self.disks.entry(id).or_default().held = false;
+        std::iter::from_fn(|| self.step().then(|| measure(self))).max().unwrap_or(0)
+    }
+
     /// Blocks both directions between two members. Packets are delayed, not lost.
     pub fn cut(&mut self, one: u64, other: u64) {
         self.net.block(one, other);

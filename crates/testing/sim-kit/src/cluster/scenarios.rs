@@ -11,13 +11,33 @@ use replication::{Greeting, Message};
 /// writing while it stores that snapshot. `cluster` must have three voters that are not running
 /// yet. They must be configured to keep few entries in memory.
 pub fn one_state_is_enough_beside_writes<P: Protocol>(mut cluster: Cluster<P>) {
+    write_during_a_transfer(&mut cluster);
+    cluster.release_disk(3);
+    cluster.elect();
+    cluster.run(ms(500));
+    cluster.assert_all(&["a"; 40]);
+    assert_eq!(cluster.installed(), 1);
+}
+
+/// Checks that a leader sends the writes that follow a snapshot in steps, and needs no timer for
+/// that. `cluster` is as for [`one_state_is_enough_beside_writes`], with frames of a few entries.
+pub fn backlog_is_sent_in_steps<P: Protocol>(mut cluster: Cluster<P>) {
+    write_during_a_transfer(&mut cluster);
+    let in_flight = cluster.release_disk_measuring(3, |cluster| cluster.net.waiting(3));
+    assert!((1..=3).contains(&in_flight), "{in_flight} frames were sent at once");
+    assert_eq!(cluster.state(3).len(), 40);
+}
+
+/// Writes 20 items before the third member starts, and 20 while it receives its snapshot. Its
+/// disk stays held.
+pub fn write_during_a_transfer<P: Protocol>(cluster: &mut Cluster<P>) {
     (1..=2).for_each(|id| cluster.start(id));
     let write = |cluster: &mut Cluster<P>| {
         let primary = cluster.lead();
         (0..20).for_each(|_| drop(cluster.propose(primary, &["a"])));
     };
     cluster.elect();
-    write(&mut cluster);
+    write(cluster);
     cluster.start(3);
     cluster.hold_disk(3);
     while cluster.members[&3].host.fetching.is_none() {
@@ -25,13 +45,8 @@ pub fn one_state_is_enough_beside_writes<P: Protocol>(mut cluster: Cluster<P>) {
         cluster.sync(3, 1);
         cluster.run(ms(1));
     }
-    write(&mut cluster);
+    write(cluster);
     assert_eq!((cluster.order().len(), cluster.installed()), (40, 0));
-    cluster.release_disk(3);
-    cluster.elect();
-    cluster.run(ms(500));
-    cluster.assert_all(&["a"; 40]);
-    assert_eq!(cluster.installed(), 1);
 }
 
 /// Checks that random runs keep all invariants, converge, and do enough work to be meaningful.

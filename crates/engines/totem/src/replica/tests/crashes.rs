@@ -139,3 +139,17 @@ fn members_that_start_with_logs_of_different_lengths_adopt_the_longest() {
         cluster.assert_all(&["a", "b", "c", "e"]);
     }
 }
+
+#[test]
+fn member_fetches_a_long_backlog_in_small_batches() {
+    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
+    cluster.setup.limits.recent_entries = 1;
+    sim_kit::cluster::scenarios::write_during_a_transfer(&mut cluster);
+    let primary = cluster.lead();
+    (0..30).for_each(|_| drop(cluster.propose(primary, &["a"; 100])));
+    let records = cluster.release_disk_measuring(3, |cluster| cluster.disks[&3].pending());
+    // The first batch has 20 entries with one item, and ten with 100 items. All 50 would fit.
+    assert!((30..35).contains(&records), "{records} records were written at once");
+    cluster.run(ms(500));
+    assert_eq!(cluster.state(3).len(), 3040);
+}
