@@ -1,6 +1,7 @@
 """Memory, startup, snapshots and state transfer with large trees."""
 
 import contextlib
+import itertools
 import os
 import shutil
 import socket
@@ -10,6 +11,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
+from pathlib import Path
 
 from rounds import Plan, Results, spread, table, values
 from systems import ZOOKEEPER, Sample, Server, addresses, bench, configured, started
@@ -30,11 +32,13 @@ QUANTITIES = {
     "snapshot max": "slowest write during snapshots, ms",
     "snapshot disk": "slowest sync of another process during snapshots, ms",
     "snapshot calm": "slowest write during snapshots, without windows in which that sync stalled, ms",
+    "snapshot stalled": "share of such windows during snapshots, %",
     "join": "until an empty member serves, s",
     "join p99": "p99 of writes while it joins, ms",
     "join max": "slowest write while it joins, ms",
     "join disk": "slowest sync of another process while it joins, ms",
     "join calm": "slowest write while it joins, without windows in which that sync stalled, ms",
+    "join stalled": "share of such windows while it joins, %",
     "join memory": "peak memory of the new member, MB",
 }
 SIBLINGS = 1_000
@@ -74,17 +78,28 @@ def fill(server: Server, znodes: int) -> None:
 def write(servers: Sequence[Server], seconds: float) -> Sample:
     """Writes at a fixed rate. Latencies count from the time at which a request was due."""
     load = f"--workload set --connections 10 --window {WINDOW} --rate {WRITES_PER_SECOND} --warm-up 0.5".split()
-    with ThreadPoolExecutor(1) as pool, (servers[0].directory / "probe").open("wb", buffering=0) as probe:
-        measured, slowest = pool.submit(bench, "run", addresses(servers), *load, "--seconds", str(seconds)), 0.0
-        # Syncs of an unrelated file show whether a delay comes from the machine or from the server. The pause
-        # between them is timed too, because a virtual machine can stall at any moment.
-        while not measured.done():
+    with ThreadPoolExecutor(2) as pool:
+        measured = pool.submit(bench, "run", addresses(servers), *load, "--seconds", str(seconds))
+        stall = pool.submit(slowest_sync, servers[0].directory / "probe", measured.done)
+    return {**measured.result(), "disk": stall.result()}
+
+
+def slowest_sync(path: Path, is_over: Callable[[], bool]) -> float:
+    """Syncs an unrelated file, to show whether a delay comes from the machine or from the server. The result is in ms.
+
+    A virtual machine can stall at any moment, and on a single processor. So the pauses between the syncs are timed too,
+    and the calling thread visits the processors in turn.
+    """
+    slowest, processors = 0.0, itertools.cycle(os.sched_getaffinity(0))
+    with path.open("wb", buffering=0) as probe:
+        while not is_over():
             began = time.monotonic()
+            os.sched_setaffinity(0, {next(processors)})
             os.pwrite(probe.fileno(), b"x", 0)
             os.fdatasync(probe)
             time.sleep(PROBE_PAUSE)
             slowest = max(slowest, time.monotonic() - began - PROBE_PAUSE)
-    return {**measured.result(), "disk": slowest * 1000}
+    return slowest * 1000
 
 
 def restart(server: Server) -> Sample:
@@ -168,6 +183,7 @@ def worst(prefix: str, written: Sequence[Sample]) -> Sample:
     sample = {f"{prefix} {quantity}": max(values(written, quantity)) for quantity in ("p99", "max", "disk")}
     if calm := [window for window in written if window["disk"] <= PROBE_STALL]:
         sample[f"{prefix} calm"] = max(values(calm, "max"))
+    sample[f"{prefix} stalled"] = 100 * (1 - len(calm) / len(written))
     return sample
 
 

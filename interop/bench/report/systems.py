@@ -54,7 +54,7 @@ class Server:
         self.pid = self.stack.enter_context(running(log, *command, configuration, environment=environment)).pid
 
     def wait(self) -> None:
-        if not wait_until(lambda: serves(self.port), START_MAX, interval=0.002):
+        if not wait_until(lambda: serves(self.port), START_MAX, interval=0.01):
             sys.exit(f"report: {self.system} does not serve:\n{(self.directory / 'log').read_text()}")
 
     def stop(self) -> None:
