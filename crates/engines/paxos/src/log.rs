@@ -317,7 +317,8 @@ impl Log {
     /// exceeds a retention limit of [`replication::Limits`].
     fn trim(&mut self, drops_max: usize, journal: &Persisted) {
         let delivered = self.delivered();
-        for _ in 0..drops_max {
+        let limit = self.base.slot + drops_max as u64;
+        while self.base.slot < limit {
             let Some(Part { run, lsn, end, .. }) = self.votes.parts().next() else { return };
             let (last, bytes) = (run.last(), run.item_bytes);
             if last > delivered || *lsn > journal.durable {

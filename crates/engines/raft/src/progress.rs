@@ -172,7 +172,7 @@ impl Progress {
     }
 
     /// Whether the backlog that follows a snapshot is being paced, and the next frame must wait.
-    /// Other followers are not paced, because the leader does not keep entries for them.
+    /// Other followers are not paced, because their next entries might be dropped during a pause.
     pub(crate) fn is_paused(&self, now: Time) -> bool {
         self.is_restoring && self.window.is_paused(now)
     }

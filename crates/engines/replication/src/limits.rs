@@ -86,8 +86,8 @@ pub struct Limits {
     /// entries written during a member's restart.
     pub recent_entries: usize,
     /// The maximum total size of the delivered entries in memory, in bytes. Default: 64 MiB. Old
-    /// entries are dropped as soon as either this limit or `recent_entries` is exceeded. More
-    /// entries are kept while a member catches up: see [`Retention`].
+    /// entries are dropped if either this limit or `recent_entries` is exceeded. More entries are
+    /// kept while a member catches up, and the next writes free them in steps: see [`Retention`].
     pub recent_bytes: usize,
 }
 

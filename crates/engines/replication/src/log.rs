@@ -386,7 +386,8 @@ impl Log {
 
     /// Drops the oldest delivered entries from memory while they exceed [`crate::Limits`].
     fn trim(&mut self, drops_max: usize, journal: &Persisted) {
-        let upto = self.delivered.min(self.base.index + drops_max as u64);
+        let limit = self.base.index + drops_max as u64;
+        let upto = self.delivered.min(limit);
         while let Some(first) = self.entries.front().filter(|_| self.base.index < upto)
             && let rest = self.delivered_weight - first.payload.weight()
             && self.retention.lets_go(self.base.index + 1, rest, self.delivered_bytes)
@@ -401,7 +402,10 @@ impl Log {
             }
         }
         self.retention.needed_behind = None;
-        if self.entries.capacity() > 4 * self.entries.len().max(SPARE_ENTRIES) {
+        // Shrinking moves the remaining entries, so it waits until the last step.
+        if self.base.index < limit
+            && self.entries.capacity() > 4 * self.entries.len().max(SPARE_ENTRIES)
+        {
             self.entries.shrink_to(SPARE_ENTRIES);
         }
     }

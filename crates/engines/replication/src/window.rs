@@ -52,7 +52,7 @@ impl Window {
     }
 }
 
-/// Without acknowledgements, a backlog is sent at 100 MB/s.
+/// Without acknowledgements, a backlog is sent at up to 100 MB/s.
 const PAUSE_NS_PER_BYTE: u64 = 10;
 
 #[cfg(test)]

@@ -114,8 +114,9 @@ pub struct Replica {
     proposed: VecDeque<(Context, Items)>,
     reads: Reads,
     fetching: Option<Fetching>,
-    /// The committed zxid when this member last sent entries to a member that is catching up.
-    backlog_sent_at: Option<base::Zxid>,
+    /// For each link to a member that is catching up, the committed zxid at the time when the last
+    /// batch of entries was sent.
+    backlog_sent_at: SortedMap<LinkId, Zxid>,
     /// The last configuration known to be committed, with a log index at which it is in effect.
     members: (u64, Arc<replication::Configuration>),
     /// The nodes that may form a ring with this member. The set does not necessarily include this
@@ -245,7 +246,7 @@ impl Replica {
             proposed: VecDeque::new(),
             reads: Reads::default(),
             fetching: None,
-            backlog_sent_at: None,
+            backlog_sent_at: SortedMap::default(),
             members,
             around: Arc::default(),
             is_around_new: true,

@@ -58,6 +58,9 @@ pub(crate) struct Progress {
     /// The last slot of the leader's log when the member began to follow. When the member reaches
     /// this slot, the leader emits a trace event that the member has joined.
     joins_at: Option<u64>,
+    /// Whether the member has installed a snapshot and has not caught up since. The values that it
+    /// has missed are then paced.
+    pub(super) is_restoring: bool,
 }
 
 impl Progress {
@@ -75,6 +78,7 @@ impl Progress {
             round: 0,
             last_contact: now,
             joins_at: None,
+            is_restoring: false,
         }
     }
 
@@ -172,6 +176,7 @@ impl Paxos {
         (progress.last_contact, progress.commit_sent) = (now, 0);
         progress.window.clear();
         progress.joins_at = Some(proposed);
+        progress.is_restoring = matches!(progress.state, Replication::State(_));
         progress.state = Replication::Streaming;
         if upto >= log.base() {
             let (learner, method) = (from, SyncMethod::Diff);
@@ -218,6 +223,7 @@ impl Paxos {
 fn joined(learner: NodeId, progress: &mut Progress, out: &mut Vec<Output>) {
     let matched = progress.matched;
     if progress.joins_at.take_if(|slot| *slot <= matched).is_some() {
+        progress.is_restoring = false;
         emit(Event::LearnerJoined { learner }, out);
     }
 }
@@ -259,7 +265,7 @@ impl Leader {
             if progress.state != Replication::Streaming {
                 continue;
             }
-            let has_backlog = progress.needs_after().is_some();
+            let has_backlog = progress.is_restoring;
             while may_send(core, progress, proposed)
                 && !(has_backlog && progress.window.is_paused(now))
             {

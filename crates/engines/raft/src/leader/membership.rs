@@ -82,7 +82,7 @@ impl Leader {
             let is_gone = |node: &NodeId| !configuration.is_member(*node);
             let gone: Vec<NodeId> = self.peers.keys().copied().filter(is_gone).collect();
             for node in gone {
-                self.part(core, node, out);
+                self.part(core, node, now, out);
             }
             if self.transfer.target().is_some_and(|to| !configuration.is_voter(to)) {
                 self.end_transfer(core);
@@ -91,7 +91,12 @@ impl Leader {
     }
 
     /// Sends a removed member the commit index, so that it learns of its removal.
-    fn part(&mut self, core: &mut Core, node: NodeId, out: &mut Vec<Output>) {
+    fn part(&mut self, core: &mut Core, node: NodeId, now: Time, out: &mut Vec<Output>) {
+        if let Some(progress) = self.peers.get_mut(&node).filter(|progress| progress.is_restoring) {
+            // The removal may be among the entries that pacing has held back.
+            progress.is_restoring = false;
+            self.replicate(core, now, out);
+        }
         let Some(progress) = self.peers.remove(&node) else { return };
         if let Some(link) = core.links.to(node) {
             let commit = core.log.committed().min(progress.next - 1);

@@ -73,7 +73,7 @@ impl Replica {
         };
         let (first, decided) = (last + 1, self.log.committed());
         let mut entries = self.piece(first, decided);
-        let upto = self.log.at(last).0 + self.backlog_items_max();
+        let upto = self.log.at(last).0 + self.backlog_items_max(link);
         entries.truncate(entries.partition_point(|entry| entry.at.0 <= upto).max(1));
         let is_all = last + entries.len() as u64 >= decided;
         self.send_on_link(link, LinkMessage::Entries { first, entries, is_all }, out);
@@ -82,9 +82,9 @@ impl Replica {
     /// How many items the next batch for a member that is catching up may have. That member is in
     /// the ring, which waits while it applies a batch. So a batch is small, but several times what
     /// the ring has committed since the previous batch, or else the member might never catch up.
-    fn backlog_items_max(&mut self) -> i64 {
+    fn backlog_items_max(&mut self, link: LinkId) -> i64 {
         let committed = self.log.committed_at();
-        let previous = self.backlog_sent_at.replace(committed).unwrap_or(committed);
+        let previous = self.backlog_sent_at.insert(link, committed).unwrap_or(committed);
         BACKLOG_ITEMS + BACKLOG_FACTOR * (committed.0 - previous.0).max(0)
     }
 
@@ -117,7 +117,7 @@ impl Replica {
         if self.log.committed() == 0 {
             return; // the requester will retry
         }
-        self.backlog_sent_at = None;
+        self.backlog_sent_at.remove(&link);
         let (index, epoch, at, configuration) = self.log.sendable(&self.journal);
         let (history, configuration) =
             (self.greeted_history(), Configuration::clone(&configuration));
@@ -217,6 +217,7 @@ impl Replica {
 
     /// Handles a lost connection, which aborts any incomplete snapshot transfer on it.
     pub(super) fn state_lost(&mut self, link: LinkId, now: Time, out: &mut Vec<Output>) {
+        self.backlog_sent_at.remove(&link);
         if self.fetching.take_if(|f| f.link == link && !f.is_complete).is_some() {
             self.fetch_due(now, out);
         }

@@ -25,7 +25,7 @@ pub fn backlog_is_sent_in_steps<P: Protocol>(mut cluster: Cluster<P>) {
     write_during_a_transfer(&mut cluster);
     let in_flight = cluster.release_disk_measuring(3, |cluster| cluster.net.waiting(3));
     assert!((1..=3).contains(&in_flight), "{in_flight} frames were sent at once");
-    assert_eq!(cluster.state(3).len(), 40);
+    assert_eq!((cluster.state(3).len(), cluster.installed()), (40, 1));
 }
 
 /// Writes 20 items before the third member starts, and 20 while it receives its snapshot. Its
