@@ -132,6 +132,7 @@ def standalone(system: str, znodes: int) -> Iterator[Callable[[], Sample]]:
         def run() -> Sample:
             server.stop()
             remove_old_snapshots(server)
+            cache_newest_snapshots(server)
             try:
                 return restart(server) | snapshot() | idle(system)
             finally:
@@ -147,10 +148,18 @@ def standalone(system: str, znodes: int) -> Iterator[Callable[[], Sample]]:
 
 def remove_old_snapshots(server: Server) -> None:
     """Saves disk space. A server may have stopped in the middle of the newest snapshot."""
-    snapshots = sorted(server.directory.glob("version-2/snapshot.*"), key=lambda path: path.stat().st_mtime)
-    for path in snapshots[:-3]:
+    for path in snapshots_by_age(server)[:-3]:
         path.unlink()
     subprocess.run(["sync"], check=True)
+
+
+def cache_newest_snapshots(server: Server) -> None:
+    """Some machines evict idle pages even if memory is free. A start would then measure the disk."""
+    subprocess.run(["cat", *snapshots_by_age(server)[-2:]], stdout=subprocess.DEVNULL, check=True)
+
+
+def snapshots_by_age(server: Server) -> list[Path]:
+    return sorted(server.directory.glob("version-2/snapshot.*"), key=lambda path: path.stat().st_mtime)
 
 
 @contextlib.contextmanager
