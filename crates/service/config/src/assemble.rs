@@ -211,6 +211,7 @@ fn limits(settings: &Settings) -> Limits {
     let extra = settings.int_if_set("jute.maxbuffer.extrasize");
     let extra = extra.map_or(frame_size_max_bytes, |extra| u32::try_from(extra).unwrap_or(0));
     Limits {
+        memory_budget_bytes: settings.size_if_set("quorate.memoryBudget"),
         connections_per_address: settings.count_unless_off("maxClientCnxns"),
         connections: settings.count_unless_off("maxCnxns"),
         sessionless_timeout: settings.millis("nio.sessionlessCnxnTimeout"),

@@ -12,6 +12,7 @@ mod audit;
 mod authentication;
 mod connections;
 mod features;
+mod limits;
 mod observation;
 mod quorum;
 mod storage;
@@ -102,6 +103,8 @@ pub enum Unit {
     Seconds,
     /// Bytes.
     Bytes,
+    /// Bytes, or with the suffix `k`, `m`, `g` or `t` multiples of 1024, as in JVM flags.
+    Size,
     /// 1024 bytes.
     Kibibytes,
     /// Multiples of tickTime.
@@ -164,6 +167,7 @@ pub const GROUPS: &[Group] = &[
     Group { title: "Storage", rows: storage::ROWS },
     Group { title: "Client connections", rows: connections::ROWS },
     Group { title: "Throttling", rows: connections::THROTTLING },
+    Group { title: "Memory and stored data", rows: limits::ROWS },
     Group { title: "Features and access", rows: features::ROWS },
     Group { title: "Authentication", rows: authentication::ROWS },
     Group { title: "TLS for clients", rows: tls::CLIENTS },
@@ -320,6 +324,7 @@ impl Kind {
     pub fn describe(self) -> String {
         match self {
             Self::Int { min, max, unit: Unit::Count | Unit::Port } => format!("{min} to {max}"),
+            Self::Int { unit: Unit::Size, .. } => "bytes, or a size such as 512m or 4g".to_owned(),
             Self::Int { min, max, unit } => format!("{min} to {max} {}", unit.describe()),
             Self::Ratio => "0.0 to 1.0".to_owned(),
             Self::Decimal => "a decimal number".to_owned(),
@@ -347,7 +352,7 @@ impl Unit {
         match self {
             Self::Milliseconds => "milliseconds",
             Self::Seconds => "seconds",
-            Self::Bytes => "bytes",
+            Self::Bytes | Self::Size => "bytes",
             Self::Kibibytes => "KiB",
             Self::Ticks => "ticks",
             Self::Port => "ports",
@@ -415,6 +420,8 @@ const fn any_int(unit: Unit) -> Kind {
     Kind::Int { min: INT_MIN, max: INT_MAX, unit }
 }
 
+/// A size in bytes.
+const SIZE: Kind = Kind::Int { min: 1, max: i64::MAX, unit: Unit::Size };
 const PORT: Kind = Kind::Int { min: 0, max: 65_535, unit: Unit::Port };
 
 const fn ignored(reason: &'static str) -> Disposition {

@@ -180,6 +180,9 @@ pub struct Sessions {
 /// Limits on sizes, connections and requests, and what happens when they are exceeded.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Limits {
+    /// The memory that the server may use (`quorate.memoryBudget`). With `None`, the server derives
+    /// it from the system's limits.
+    pub memory_budget_bytes: Option<u64>,
     /// The maximum number of connections from one IP address (`maxClientCnxns`). Clients behind the
     /// same proxy or NAT share an address.
     pub connections_per_address: Option<u32>,

@@ -393,6 +393,11 @@ impl Settings {
         }
     }
 
+    /// A size or a count of at least 1; `None` if no source sets it and there is no fixed default.
+    pub(crate) fn size_if_set(&self, name: &str) -> Option<u64> {
+        self.int_if_set(name).map(i64::unsigned_abs)
+    }
+
     /// An integer with a fixed default.
     pub(crate) fn int(&self, name: &str) -> i64 {
         self.int_if_set(name).expect("the row is a number with a default")

@@ -102,6 +102,7 @@ const SHOWN_MAX_CHARS: usize = 80;
 fn not_whole(unit: Unit) -> String {
     match unit {
         Unit::Port => "not a port number".to_owned(),
+        Unit::Size => "not a size".to_owned(),
         Unit::Count => "not a whole number".to_owned(),
         Unit::Milliseconds | Unit::Seconds | Unit::Bytes | Unit::Kibibytes | Unit::Ticks => {
             format!("not a whole number of {}", unit.describe())
@@ -112,6 +113,9 @@ fn not_whole(unit: Unit) -> String {
 /// Parses an integer. Most properties follow Java's `decode`, where `0x` starts a hexadecimal
 /// number and a leading zero an octal number.
 fn parse_int(key: &Key, text: &str) -> Option<(i64, Option<&'static str>)> {
+    if matches!(key.kind, Kind::Int { unit: Unit::Size, .. }) {
+        return parse_size(text).map(|bytes| (bytes, None));
+    }
     if key.spelling == Spelling::Own || DECIMAL.contains(&key.name) {
         return text.parse().ok().map(|number| (number, None));
     }
@@ -133,6 +137,21 @@ fn parse_int(key: &Key, text: &str) -> Option<(i64, Option<&'static str>)> {
     let number = i64::from_str_radix(digits, radix).ok()?;
     let note = (radix == 8).then_some("read as an octal number, because it starts with 0");
     Some((if negative { -number } else { number }, note))
+}
+
+/// Parses a size as the JVM (`4g`), Kubernetes (`4Gi`) or people (`4 GB`) write it.
+fn parse_size(text: &str) -> Option<i64> {
+    let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
+    let suffix = text[digits.len()..].to_ascii_lowercase();
+    let power = match suffix.strip_suffix('b').unwrap_or(&suffix) {
+        "" => 0,
+        "k" | "ki" => 10,
+        "m" | "mi" => 20,
+        "g" | "gi" => 30,
+        "t" | "ti" => 40,
+        _ => return None,
+    };
+    digits.trim_end().parse::<i64>().ok()?.checked_mul(1 << power)
 }
 
 /// The properties that ZooKeeper reads as decimal numbers only.

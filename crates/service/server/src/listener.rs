@@ -287,9 +287,14 @@ pub(crate) struct LogLimiter {
 }
 
 impl LogLimiter {
+    /// Whether a message would be suppressed now.
+    pub(crate) fn is_suppressing(&self) -> bool {
+        self.last.is_some_and(|last| last.elapsed() < QUIET)
+    }
+
     /// Whether to log now. If so, returns the number of messages suppressed since the last one.
     pub(crate) fn speak(&mut self) -> Option<u64> {
-        if self.last.is_some_and(|last| last.elapsed() < QUIET) {
+        if self.is_suppressing() {
             self.more += 1;
             return None;
         }

@@ -3,6 +3,7 @@
 
 use crate::counters::Counters;
 use crate::elections::Elections;
+use crate::limit_log::LimitLog;
 use crate::standing::Standing;
 use crate::sync::lock;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -18,6 +19,7 @@ pub(crate) struct Published {
     /// The member's role and progress in its ensemble; `None` on a standalone server.
     standing: Mutex<Option<Arc<Standing>>>,
     pub(crate) elections: Mutex<Elections>,
+    pub(crate) limit_log: LimitLog,
 }
 
 impl Published {

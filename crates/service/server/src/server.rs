@@ -219,6 +219,8 @@ impl<D: Disk + Send + Sync + 'static> Recovered<D> {
         let entrances = Endpoints::open(&mut settings)?;
         let address = entrances.address;
         let clock = Clock::start();
+        let memory = settings.memory;
+        tracing::info!(bytes = memory.bytes, source = memory.source, "memory budget");
         engine::check_data(&disk, &settings)?;
         let found = recovered::recover(&disk, &settings)?;
         let runtimes = (0..worker_count(options.workers)).map(|_| threads::runtime());

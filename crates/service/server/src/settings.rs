@@ -4,6 +4,7 @@ mod certificates;
 pub(crate) mod udp;
 
 use crate::engine::{self, EngineError};
+use crate::memory::MemoryBudget;
 use crate::peers::{self, PeerLogins, PeerSettings};
 use crate::server::StartError;
 use crate::tickets;
@@ -27,6 +28,7 @@ use wire::quorum::Rules;
 pub(crate) struct Settings {
     pub(crate) config: Config,
     pub(crate) keeper: Arc<keeper::Config>,
+    pub(crate) memory: MemoryBudget,
     pub(crate) whitelist: Whitelist,
     pub(crate) version: String,
 }
@@ -44,7 +46,8 @@ impl Settings {
         if config.features.read_only_mode {
             whitelist = whitelist.with(Word::Isro);
         }
-        Settings { config, keeper, whitelist, version }
+        let memory = MemoryBudget::new(config.limits.memory_budget_bytes);
+        Settings { config, keeper, memory, whitelist, version }
     }
 
     /// Whether new sessions start as local sessions, which only this server knows.
