@@ -33,6 +33,14 @@ pub(crate) struct AclCache {
     /// this slot.
     given_open: u32,
     scratch: Vec<u8>,
+    /// The estimated memory of all entries, in bytes.
+    memory: usize,
+}
+
+impl Entry {
+    fn memory(&self) -> usize {
+        crate::acl_memory(self.list.len(), self.key.len())
+    }
 }
 
 impl AclCache {
@@ -44,6 +52,7 @@ impl AclCache {
             last_id: 0,
             given_open: OPEN,
             scratch: Vec::new(),
+            memory: 0,
         }
     }
 
@@ -57,7 +66,7 @@ impl AclCache {
         acls.encode(&mut self.scratch);
         // Look the ACL up by the bytes that were received. They equal the stored key unless the ACL
         // contains nulls or invalid UTF-8.
-        let slot = match self.find_scratch() {
+        let slot = match self.find(&self.scratch) {
             Some(slot) => slot,
             None => self.place(acls.to_vec()),
         };
@@ -131,9 +140,15 @@ impl AclCache {
         self.by_key.len()
     }
 
-    fn find_scratch(&self) -> Option<u32> {
-        let found = self.by_key.find(index::hash(0, &self.scratch), |slot| {
-            self.slots[*slot as usize].as_ref().is_some_and(|entry| *entry.key == *self.scratch)
+    /// The estimated memory of all ACLs, in bytes.
+    pub(crate) fn memory(&self) -> usize {
+        self.memory
+    }
+
+    /// The slot of the ACL with this encoding.
+    pub(crate) fn find(&self, key: &[u8]) -> Option<u32> {
+        let found = self.by_key.find(index::hash(0, key), |slot| {
+            self.slots[*slot as usize].as_ref().is_some_and(|entry| *entry.key == *key)
         });
         found.copied()
     }
@@ -142,7 +157,7 @@ impl AclCache {
     fn place(&mut self, list: Vec<Acl>) -> u32 {
         self.scratch.clear();
         Writer::new(&mut self.scratch).vector(&list);
-        if let Some(slot) = self.find_scratch() {
+        if let Some(slot) = self.find(&self.scratch) {
             return slot;
         }
         self.last_id = self.last_id.wrapping_add(1);
@@ -150,6 +165,7 @@ impl AclCache {
         let key = self.scratch.clone().into_boxed_slice();
         let hash = index::hash(0, &key);
         let entry = Entry { id: self.last_id, references: 0, list: list.into(), key };
+        self.memory += entry.memory();
         let slot = match self.spare.pop() {
             Some(slot) => {
                 self.slots[slot as usize] = Some(entry);
@@ -173,7 +189,7 @@ impl AclCache {
         if let Ok(entry) = self.by_key.find_entry(hash, |other| *other == slot) {
             entry.remove();
         }
-        self.slots[slot as usize] = None;
+        self.memory -= self.slots[slot as usize].take().map_or(0, |entry| entry.memory());
         self.spare.push(slot);
         if self.given_open == slot {
             self.given_open = OPEN;

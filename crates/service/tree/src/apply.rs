@@ -322,7 +322,7 @@ impl Tree {
         let data_length = data_size(self.nodes.blob(node).data);
         self.size -= node_size(path, self.nodes.blob(node).data);
         self.cursors.leave(&self.nodes, node);
-        self.owned.remove(kind, node);
+        self.owned.remove(kind, node, path.len());
         self.removals = self.removals.wrapping_add(1);
         self.near.forget();
         self.digests.set(node, 0);

@@ -51,7 +51,7 @@ impl Tree {
         self.ensure_family(parent, &path[..path.len() - name.len() - 1]);
         let node = self.nodes.link(parent, name, data, acl, stat);
         self.redigest(node, path, data, foreseen);
-        self.owned.insert(self.config.owners.kind(stat.ephemeral_owner), node);
+        self.owned.insert(self.config.owners.kind(stat.ephemeral_owner), node, path.len());
         self.size += node_size(path, data);
         node
     }

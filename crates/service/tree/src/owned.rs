@@ -1,5 +1,6 @@
 //! Indexes of the nodes that are deleted automatically: ephemeral, container and TTL nodes.
 
+use crate::EphemeralUsage;
 use base::SessionId;
 use std::collections::{BTreeMap, BTreeSet};
 use wire::OwnerKind;
@@ -15,19 +16,30 @@ pub struct ReapRules {
 /// The indexes, by node.
 #[derive(Default)]
 pub(crate) struct Owned {
-    by_session: BTreeMap<SessionId, BTreeSet<u32>>,
-    ephemerals: usize,
+    by_session: BTreeMap<SessionId, Ephemerals>,
+    total: EphemeralUsage,
     containers: BTreeSet<u32>,
     ttls: BTreeSet<u32>,
 }
 
+/// The ephemeral nodes of one session.
+#[derive(Default)]
+struct Ephemerals {
+    nodes: BTreeSet<u32>,
+    path_bytes: usize,
+}
+
 impl Owned {
-    pub(crate) fn insert(&mut self, kind: OwnerKind, node: u32) {
+    pub(crate) fn insert(&mut self, kind: OwnerKind, node: u32, path_len: usize) {
         match kind {
             OwnerKind::Persistent => {}
             OwnerKind::Ephemeral(session) => {
-                let is_new = self.by_session.entry(session).or_default().insert(node);
-                self.ephemerals += usize::from(is_new);
+                let owned = self.by_session.entry(session).or_default();
+                if owned.nodes.insert(node) {
+                    owned.path_bytes += path_len;
+                    self.total.count += 1;
+                    self.total.bytes += path_len;
+                }
             }
             OwnerKind::Container => {
                 self.containers.insert(node);
@@ -38,13 +50,17 @@ impl Owned {
         }
     }
 
-    pub(crate) fn remove(&mut self, kind: OwnerKind, node: u32) {
+    pub(crate) fn remove(&mut self, kind: OwnerKind, node: u32, path_len: usize) {
         match kind {
             OwnerKind::Persistent => {}
             OwnerKind::Ephemeral(session) => {
-                let Some(nodes) = self.by_session.get_mut(&session) else { return };
-                self.ephemerals -= usize::from(nodes.remove(&node));
-                if nodes.is_empty() {
+                let Some(owned) = self.by_session.get_mut(&session) else { return };
+                if owned.nodes.remove(&node) {
+                    owned.path_bytes -= path_len;
+                    self.total.count -= 1;
+                    self.total.bytes -= path_len;
+                }
+                if owned.nodes.is_empty() {
                     self.by_session.remove(&session);
                 }
             }
@@ -59,11 +75,24 @@ impl Owned {
 
     /// The number of ephemeral nodes.
     pub(crate) fn ephemerals_count(&self) -> usize {
-        self.ephemerals
+        self.total.count
+    }
+
+    pub(crate) fn usage_of(&self, session: SessionId) -> EphemeralUsage {
+        let usage = |owned: &Ephemerals| EphemeralUsage {
+            count: owned.nodes.len(),
+            bytes: owned.path_bytes,
+        };
+        self.by_session.get(&session).map(usage).unwrap_or_default()
+    }
+
+    /// The usage of all sessions, and the number of sessions that have ephemeral nodes.
+    pub(crate) fn total_usage(&self) -> (EphemeralUsage, usize) {
+        (self.total, self.by_session.len())
     }
 
     pub(crate) fn of_session(&self, session: SessionId) -> impl Iterator<Item = u32> + use<'_> {
-        self.by_session.get(&session).into_iter().flatten().copied()
+        self.by_session.get(&session).into_iter().flat_map(|owned| &owned.nodes).copied()
     }
 
     pub(crate) fn sessions(&self) -> impl Iterator<Item = SessionId> + use<'_> {

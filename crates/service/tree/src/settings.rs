@@ -8,9 +8,9 @@
 
 use crate::nodes::ROOT;
 use crate::owned::Owned;
-use crate::tree::Tree;
+use crate::tree::{NodeIndex, Tree};
 use std::sync::Arc;
-use wire::{Acl, Id, OwnerRules};
+use wire::{Acl, Id, OwnerKind, OwnerRules};
 
 /// The id of the ACL that holds the settings. Real ACLs have positive ids, and the open one has -1.
 pub(crate) const SETTINGS_ACL_ID: i64 = -2;
@@ -36,7 +36,12 @@ impl Tree {
             return;
         }
         let mut owned = Owned::default();
-        self.nodes.subtree(ROOT).for_each(|node| owned.insert(self.kind(node), node));
+        for node in self.nodes.subtree(ROOT) {
+            let kind = self.kind(node);
+            if kind != OwnerKind::Persistent {
+                owned.insert(kind, node, self.path(NodeIndex(node)).len());
+            }
+        }
         self.owned = owned;
     }
 

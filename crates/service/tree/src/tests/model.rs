@@ -171,6 +171,7 @@ pub(super) fn dump(tree: &Tree) -> Vec<String> {
     lines.push(format!("{:?}", tree.quotas().collect::<Vec<_>>()));
     let (count, size, digest) = (tree.node_count(), tree.approximate_data_size(), tree.digest());
     lines.push(format!("{count} {size} {digest} {} {}", tree.acl_count(), tree.ephemerals_count()));
+    lines.push(format!("{} {:?}", tree.memory(), tree.total_ephemeral_usage()));
     lines
 }
 

@@ -145,6 +145,9 @@ fn compare(tree: &Tree, model: &Model) -> Result<(), TestCaseError> {
     for session in (1..4).map(SessionId) {
         let expected = model.ephemerals(session);
         ephemerals += expected.len();
+        let bytes = expected.iter().map(String::len).sum();
+        let usage = crate::EphemeralUsage { count: expected.len(), bytes };
+        prop_assert_eq!(tree.ephemeral_usage(session), usage);
         prop_assert_eq!(tree.ephemerals(session).collect::<Vec<_>>(), expected);
     }
     prop_assert_eq!(tree.ephemerals_count(), ephemerals);

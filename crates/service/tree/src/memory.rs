@@ -1,0 +1,57 @@
+//! Estimates the memory that the tree uses, so that a server can limit it.
+//!
+//! Each estimate takes constant time. A znode counts with its whole path although the tree stores
+//! only its name, because snapshots, transactions and replies contain the whole path.
+
+use crate::tree::Tree;
+use base::SessionId;
+
+/// The number and size of ephemeral znodes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct EphemeralUsage {
+    /// The number of znodes.
+    pub count: usize,
+    /// The total length of their paths, in bytes.
+    pub bytes: usize,
+}
+
+impl Tree {
+    /// The estimated memory of all znodes, ACLs and sessions, in bytes.
+    #[must_use]
+    pub fn memory(&self) -> usize {
+        usize::try_from(self.size).unwrap_or(usize::MAX)
+            + self.nodes.len() * NODE_MEMORY
+            + self.sessions.len() * SESSION_MEMORY
+            + self.acls.memory()
+    }
+
+    /// The ephemeral znodes of one session.
+    #[must_use]
+    pub fn ephemeral_usage(&self, session: SessionId) -> EphemeralUsage {
+        self.owned.usage_of(session)
+    }
+
+    /// The ephemeral znodes of all sessions, and the number of sessions that have any.
+    #[must_use]
+    pub fn total_ephemeral_usage(&self) -> (EphemeralUsage, usize) {
+        self.owned.total_usage()
+    }
+
+    /// Whether a znode already has this ACL, so that another znode with it needs no more memory.
+    #[must_use]
+    pub fn has_acl(&self, encoded: &[u8]) -> bool {
+        self.acls.find(encoded).is_some()
+    }
+}
+
+/// The memory of an ACL with this many entries and this encoded size. The tree keeps each distinct
+/// ACL once in encoded form and once decoded.
+#[must_use]
+pub const fn acl_memory(entries: usize, encoded_size: usize) -> usize {
+    128 + 96 * entries + 2 * encoded_size
+}
+
+/// The memory of a znode apart from its path and data: its record, digest and index entries.
+pub const NODE_MEMORY: usize = 128;
+/// The memory of a session in the tree and in the member's table of deadlines.
+const SESSION_MEMORY: usize = 256;
