@@ -51,7 +51,7 @@ pub use session::{Expiry, Liveness, Owner, SessionIds, SessionLocation, password
 pub use settings::Recorded;
 pub use submission::{Ask, Ids, Origin, Submission, Submissions};
 pub use throttle::{ConnectThrottle, ThrottleConfig};
-pub use watches::Watches;
+pub use watches::{WatchUsage, Watches};
 
 /// The former name of [`SessionLocation`].
 #[deprecated(note = "renamed to `SessionLocation`")]

@@ -5,6 +5,10 @@
 //! Watches belong to a connection and are removed with it. Invariant: a path is in a connection's
 //! index if and only if the connection is in the path's entry.
 
+mod usage;
+
+pub use usage::WatchUsage;
+
 use base::ConnectionId;
 use metrics::{Distribution, Metrics};
 use rustc_hash::FxHashMap;
@@ -43,13 +47,30 @@ enum Watchers {
     Many(SortedMap<ConnectionId, Modes>),
 }
 
+/// The paths that one connection watches in one manager.
+#[derive(Debug, Default)]
+struct Watched {
+    paths: SortedSet<Arc<str>>,
+    /// The total length of `paths`.
+    path_bytes: usize,
+}
+
+impl Watched {
+    fn insert(&mut self, path: &Arc<str>) {
+        self.path_bytes += path.len();
+        self.paths.insert(Arc::clone(path));
+    }
+}
+
 /// One of the two sets of watches: data watches or child watches.
 #[derive(Debug, Default)]
 struct Manager {
     /// The watchers of each path.
     paths: FxHashMap<Arc<str>, Watchers>,
     /// The paths that each connection watches.
-    connections: FxHashMap<ConnectionId, SortedSet<Arc<str>>>,
+    connections: FxHashMap<ConnectionId, Watched>,
+    /// The total length of the keys of `paths`.
+    path_bytes: usize,
     /// The number of (path, connection) pairs.
     watches: usize,
     /// The number of recursive watches. If there are none, an event does not need to look for
@@ -187,7 +208,7 @@ impl Watches {
             (&self.data, STANDARD, "data"),
         ];
         kinds.into_iter().flat_map(move |(manager, mode, name)| {
-            let paths = manager.connections.get(&connection).into_iter().flatten();
+            let paths = manager.connections.get(&connection).into_iter().flat_map(|of| &of.paths);
             let paths = paths.filter(move |path| manager.modes(connection, path).has(mode));
             paths.map(move |path| (&**path, name))
         })
@@ -202,7 +223,7 @@ impl Watches {
     /// For `wchc` and `wchp`: the data manager's paths by connection.
     #[must_use]
     pub fn data_by_connection(&self) -> BTreeMap<ConnectionId, Vec<Arc<str>>> {
-        let paths = |set: &SortedSet<Arc<str>>| set.iter().map(Arc::clone).collect();
+        let paths = |set: &Watched| set.paths.iter().map(Arc::clone).collect();
         sorted::insert_all(self.data.connections.iter().map(|(c, set)| (*c, paths(set))))
     }
 }
@@ -213,7 +234,8 @@ impl Manager {
             Some(watchers) => watchers.add(connection, mode),
             None => {
                 let path: Arc<str> = Arc::from(path);
-                self.connections.entry(connection).or_default().insert(Arc::clone(&path));
+                self.connections.entry(connection).or_default().insert(&path);
+                self.path_bytes += path.len();
                 self.paths.insert(path, Watchers::One(connection, mode));
                 self.watches += 1;
                 self.recursive += usize::from(mode.has(RECURSIVE));
@@ -224,7 +246,7 @@ impl Manager {
         if before == Modes::default() {
             self.watches += 1;
             let (path, _) = self.paths.get_key_value(path).expect("found above");
-            self.connections.entry(connection).or_default().insert(Arc::clone(path));
+            self.connections.entry(connection).or_default().insert(path);
         }
     }
 
@@ -244,31 +266,37 @@ impl Manager {
         if left == Modes::default() {
             self.watches -= 1;
             if watchers.is_empty() {
-                self.paths.remove(path);
+                self.remove_path(path);
             }
             self.leave(connection, path);
         }
         true
     }
 
+    fn remove_path(&mut self, path: &str) {
+        self.paths.remove(path);
+        self.path_bytes -= path.len();
+    }
+
     fn leave(&mut self, connection: ConnectionId, path: &str) {
         if let Some(set) = self.connections.get_mut(&connection) {
-            set.remove(path);
-            if set.is_empty() {
+            set.paths.remove(path);
+            set.path_bytes -= path.len();
+            if set.paths.is_empty() {
                 self.connections.remove(&connection);
             }
         }
     }
 
     fn remove_connection(&mut self, connection: ConnectionId) {
-        for path in self.connections.remove(&connection).unwrap_or_default() {
+        for path in self.connections.remove(&connection).unwrap_or_default().paths {
             let Some(watchers) = self.paths.get_mut(&path) else { continue };
             let before = watchers.modes(connection);
             watchers.set(connection, Modes::default());
             self.watches -= 1;
             self.recursive -= usize::from(before.has(RECURSIVE));
             if watchers.is_empty() {
-                self.paths.remove(&path);
+                self.remove_path(&path);
             }
         }
     }
@@ -297,7 +325,7 @@ impl Manager {
         let Some(watchers) = self.paths.get_mut(path) else { return };
         let gone = watchers.fire(hit);
         if watchers.is_empty() {
-            self.paths.remove(path);
+            self.remove_path(path);
         }
         self.watches -= gone.len();
         for connection in gone {

@@ -82,3 +82,20 @@ fn removing_a_connection_removes_its_watches() {
     assert_eq!(watches.triggered(EventType::NodeDataChanged, "/a"), [B]);
     assert!(watches.is_empty());
 }
+
+#[test]
+fn usage_counts_a_shared_path_for_each_connection_but_once_in_the_sum() {
+    let mut watches = Watches::default();
+    let path = "/x".repeat(500);
+    watches.watch_data(A, &path);
+    watches.watch_data(A, &path);
+    watches.watch_data(B, &path);
+    watches.watch_children(B, "/y");
+    let usage = |count, bytes| super::WatchUsage { count, bytes };
+    assert_eq!([watches.usage(A), watches.usage(B)], [usage(1, 1176), usage(2, 1354)]);
+    assert_eq!(watches.total_usage(), usage(3, 1402));
+    watches.triggered(EventType::NodeDataChanged, &path);
+    assert_eq!([watches.usage(A), watches.usage(B)], [usage(0, 0), usage(1, 178)]);
+    watches.remove_connection(B);
+    assert_eq!(watches.total_usage(), usage(0, 0));
+}

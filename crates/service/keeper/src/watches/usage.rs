@@ -1,0 +1,48 @@
+//! The memory that watches use, for each connection and in sum.
+//!
+//! A path is stored once, however many connections watch it. The sum therefore counts it once, but
+//! each connection is charged for it in full, so that its usage does not depend on other clients.
+
+use super::{Manager, Watches};
+use base::ConnectionId;
+
+/// A number of watches and their memory.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct WatchUsage {
+    /// The number of watches, counted as in [`Watches::count`].
+    pub count: usize,
+    /// The estimated memory of their paths and table entries, in bytes.
+    pub bytes: usize,
+}
+
+impl Watches {
+    /// The watches of one connection. Takes constant time.
+    #[must_use]
+    pub fn usage(&self, connection: ConnectionId) -> WatchUsage {
+        let mut usage = WatchUsage::default();
+        for manager in [&self.data, &self.child] {
+            let Some(watched) = manager.connections.get(&connection) else { continue };
+            usage.count += watched.paths.len();
+            usage.bytes += watched.path_bytes + watched.paths.len() * (PATH_BYTES + WATCH_BYTES);
+        }
+        usage
+    }
+
+    /// The watches of all connections. Takes constant time.
+    #[must_use]
+    pub fn total_usage(&self) -> WatchUsage {
+        WatchUsage { count: self.count(), bytes: self.data.bytes() + self.child.bytes() }
+    }
+}
+
+impl Manager {
+    fn bytes(&self) -> usize {
+        self.path_bytes + self.paths.len() * PATH_BYTES + self.watches * WATCH_BYTES
+    }
+}
+
+/// The memory of a watched path besides its text: the allocation's header, and an entry in a hash
+/// table that is half full.
+const PATH_BYTES: usize = 128;
+/// The memory of a watch: one entry among the path's watchers and one among the connection's paths.
+const WATCH_BYTES: usize = 48;
