@@ -16,6 +16,12 @@ tests:
         values: 0x60 1x60
       - series: differing_settings_count{job="quorate",instance="a"}
         values: 0x60 1x60
+      - series: alarm_memory{job="quorate",instance="a"}
+        values: 0x60 1x60
+      - series: alarm_disk_space{job="quorate",instance="a"}
+        values: 0x60 1x60
+      - series: alarm_disk_failure{job="quorate",instance="a"}
+        values: 0x60 1x60
       - series: fsynctime_count{job="quorate",instance="a"}
         values: 0+10x120
       - series: fsynctime_sum{job="quorate",instance="a"}
@@ -39,6 +45,9 @@ tests:
           - {labels: '{alertname="QuorateVoterNotSynced"}', value: 1}
           - {labels: '{alertname="QuorateDataDiffers"}', value: 1}
           - {labels: '{alertname="QuorateSettingsDiffer"}', value: 1}
+          - {labels: '{alertname="QuorateMemoryAlarm"}', value: 1}
+          - {labels: '{alertname="QuorateDiskSpaceLow"}', value: 1}
+          - {labels: '{alertname="QuorateDiskFailure"}', value: 1}
           - {labels: '{alertname="QuorateSlowDisk"}', value: 1}
           - {labels: '{alertname="QuorateFileDescriptorsLow"}', value: 1}
           - {labels: '{alertname="QuorateCertificateExpires"}', value: 1}

@@ -78,6 +78,8 @@ gauges! {
         leader: Option<LeaderGauges>,
         /// The gauges of the Totem ring; `None` with other engines.
         ring: Option<RingGauges>,
+        /// Which alarms are raised.
+        alarms: Option<AlarmGauges>,
         /// The gauges of each namespace that has a quota.
         quotas: Vec<QuotaGauges>,
     }
@@ -121,6 +123,17 @@ pub struct RingGauges {
     pub datagrams_received: i64,
     /// Datagrams dropped because they were from unknown senders, replayed or malformed.
     pub datagrams_refused: i64,
+}
+
+/// Which alarms are raised.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct AlarmGauges {
+    /// The tree is near its share of the memory budget.
+    pub memory: bool,
+    /// The disk will soon be full.
+    pub disk_space: bool,
+    /// A write to the disk has failed.
+    pub disk_failure: bool,
 }
 
 /// The quota limits and usage of one namespace (the first component of a path).
@@ -167,6 +180,11 @@ impl Gauges {
         }
         if let Some(ring) = &self.ring {
             ring.each(visit);
+        }
+        if let Some(alarms) = self.alarms {
+            visit("alarm_memory", i64::from(alarms.memory).into());
+            visit("alarm_disk_space", i64::from(alarms.disk_space).into());
+            visit("alarm_disk_failure", i64::from(alarms.disk_failure).into());
         }
     }
 }
@@ -228,6 +246,9 @@ pub(crate) const OTHER_GAUGES: &[Declared] = &[
     gauge("last_client_response_size", "traffic", "Bytes of the last reply."),
     gauge("min_client_response_size", "traffic", "Bytes of the smallest reply."),
     gauge("max_client_response_size", "traffic", "Bytes of the largest reply."),
+    gauge("alarm_memory", "alarms", "1 while the tree is near its share of the memory budget."),
+    gauge("alarm_disk_space", "alarms", "1 while the disk is nearly full."),
+    gauge("alarm_disk_failure", "alarms", "1 while the server cannot write to its disk."),
     gauge("quorum_size", "member", "Number of voters in the ensemble."),
     gauge(
         "differing_settings_count",

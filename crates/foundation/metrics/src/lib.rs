@@ -23,7 +23,7 @@ mod traffic;
 mod view;
 
 pub use distribution::Distribution;
-pub use gauges::{Gauges, LeaderGauges, QuotaGauges, RingGauges};
+pub use gauges::{AlarmGauges, Gauges, LeaderGauges, QuotaGauges, RingGauges};
 pub use number::java_double;
 pub use prometheus::prometheus;
 pub use sets::{KEYS_MAX, Keyed, Sets};

@@ -205,6 +205,7 @@ mod tests {
             quorum_size: Some(3),
             leader: Some(LeaderGauges::default()),
             ring: Some(RingGauges::default()),
+            alarms: Some(crate::AlarmGauges::default()),
             differing_settings_count: Some(0),
             client_cert_expiry_timestamp_seconds: Some(0),
             quorum_cert_expiry_timestamp_seconds: Some(0),

@@ -1,6 +1,7 @@
 //! The words `qsts` and `qwch`, which are Quorate extensions. Their responses are JSON.
 
 use serde::{Deserialize, Serialize};
+use std::fmt;
 
 /// The response to `qsts`: a server's state, with or without a quorum. Later releases may add
 /// fields. Optional fields are missing on a standalone server, and wherever else they do not apply.
@@ -58,6 +59,24 @@ pub struct MemberStatus {
     pub certificate_expiry: Option<i64>,
     /// The last epochs in which this process has served, oldest first.
     pub elections: Vec<Election>,
+    /// The alarms that are raised.
+    pub alarms: Vec<Alarm>,
+}
+
+/// A condition that needs an operator's attention.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Alarm {
+    /// `memory`, `disk_space` or `disk_failure`. Later releases may add names.
+    pub name: String,
+    /// What is wrong, and what to do.
+    pub message: String,
+}
+
+impl fmt::Display for Alarm {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "alarm {}: {}", self.name, self.message)
+    }
 }
 
 /// Records that a member started serving in an epoch.

@@ -96,6 +96,12 @@ impl Handle {
         }
     }
 
+    /// The alarms that are raised.
+    #[must_use]
+    pub fn alarms(&self) -> Vec<four_letter_words::Alarm> {
+        self.0.upgrade().map(|service| service.published.alarms.raised()).unwrap_or_default()
+    }
+
     /// Checks that `remote` has all permissions on `/`. ZooKeeper requires the same before it
     /// exports or replaces the whole tree.
     ///

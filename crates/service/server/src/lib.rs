@@ -14,6 +14,7 @@
 //! - This crate makes no protocol or service decisions. The cores make the decisions, and this
 //!   crate executes the commands that they output.
 
+mod alarms;
 mod audit;
 mod check;
 mod clock;

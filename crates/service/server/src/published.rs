@@ -1,6 +1,7 @@
 //! State that the driver publishes for other threads. Those threads must not wait for the driver,
 //! because it may be waiting for the disk.
 
+use crate::alarms::Alarms;
 use crate::counters::Counters;
 use crate::elections::Elections;
 use crate::limit_log::LimitLog;
@@ -20,6 +21,7 @@ pub(crate) struct Published {
     standing: Mutex<Option<Arc<Standing>>>,
     pub(crate) elections: Mutex<Elections>,
     pub(crate) limit_log: LimitLog,
+    pub(crate) alarms: Alarms,
 }
 
 impl Published {

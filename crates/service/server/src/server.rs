@@ -14,6 +14,7 @@ mod error;
 
 pub use error::StartError;
 
+use crate::alarms;
 use crate::clock::Clock;
 use crate::configuration;
 use crate::connection::Handshakes;
@@ -75,7 +76,8 @@ pub struct Server {
     relief: JoinHandle<()>,
     journalist: JoinHandle<()>,
     purge: Option<Periodic>,
-    oracle: Option<Periodic>,
+    /// The threads that poll the oracle and evaluate the alarms.
+    monitors: Vec<Periodic>,
     locks: Vec<DirLock>,
 }
 
@@ -158,9 +160,10 @@ impl Server {
     /// Stops the server. Requests that were already read are made durable and their replies are
     /// sent, but the server waits at most 2 s for a client that does not read them.
     pub fn stop(self) {
-        let Server { service, runtimes, workers, relief, journalist, purge, oracle, locks, .. } =
-            self;
-        drop(oracle);
+        let Server {
+            service, runtimes, workers, relief, journalist, purge, monitors, locks, ..
+        } = self;
+        drop(monitors);
         tracing::info!("stopping: no longer accepting connections or requests");
         service.stopping.store(true, Ordering::SeqCst);
         // Refuse the connections in the backlog now, not only when the process exits.
@@ -242,13 +245,25 @@ impl<D: Disk + Send + Sync + 'static> Recovered<D> {
         let relief = relief::start(&service, &runtimes).map_err(StartError::System)?;
         let workers = threads::start(&service, &runtimes).map_err(StartError::System)?;
         let oracle = oracle::start(&service).map_err(StartError::System)?;
+        let alarms = alarms::start(&service).map_err(StartError::System)?;
+        let monitors = oracle.into_iter().chain([alarms]).collect();
         let message = if service.settings.config.ensemble.is_some() {
             "listening; clients are served while there is a leader"
         } else {
             "serving"
         };
         tracing::info!(address = %listener::shown(address), workers = workers.len(), "{message}");
-        Ok(Server { service, address, runtimes, workers, relief, journalist, purge, oracle, locks })
+        Ok(Server {
+            service,
+            address,
+            runtimes,
+            workers,
+            relief,
+            journalist,
+            purge,
+            monitors,
+            locks,
+        })
     }
 }
 

@@ -31,6 +31,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has different settings from its peers: mntr lists them"
+      - alert: QuorateMemoryAlarm
+        expr: alarm_memory{job=~".*quorate.*"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} is near its memory budget: delete znodes, or raise the budget"
+      - alert: QuorateDiskSpaceLow
+        expr: alarm_disk_space{job=~".*quorate.*"} > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is running out of disk space"
+      - alert: QuorateDiskFailure
+        expr: alarm_disk_failure{job=~".*quorate.*"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write to its disk"
       - alert: QuorateSlowDisk
         expr: rate(fsynctime_sum{job=~".*quorate.*"}[5m]) / rate(fsynctime_count[5m]) > 100
         for: 10m

@@ -32,6 +32,7 @@ pub(super) fn overview(state: &State, now: u64) -> Overview {
     let has_conflict = !problems.is_empty();
     problems.extend(members.iter().flat_map(|member| self::problems(member, now)));
     problems.extend(state.members.iter().filter_map(differences));
+    problems.extend(state.members.iter().flat_map(alarms));
     let (health, summary) = summary(&members, &roster, &problems);
     let members = members.into_iter().map(|member| match has_conflict {
         true => Member { may_restart: None, restart_advice: CONFLICT.to_owned(), ..member },
@@ -208,6 +209,11 @@ fn problems(member: &Member, now: u64) -> Vec<String> {
 fn differences(polled: &Polled) -> Option<String> {
     let settings = Some(&polled.fresh()?.status.differing_settings).filter(|it| !it.is_empty())?;
     Some(format!("Member {} differs from others in {}", polled.name(), list(settings)))
+}
+
+fn alarms(polled: &Polled) -> impl Iterator<Item = String> {
+    let raised = polled.fresh().into_iter().flat_map(|report| &report.status.alarms);
+    raised.map(|alarm| format!("Member {} has the {alarm}", polled.name()))
 }
 
 fn hints(state: &State, roster: &Roster) -> Vec<String> {

@@ -52,6 +52,7 @@ impl Facts {
             leader: self.leader_gauges(proposal_sizes),
             quorum_size: self.quorum_size(),
             ring,
+            alarms: Some(self.service.published.alarms.gauges()),
             synced_observers: self.synced_observers(),
             ..self.gauges()
         };

@@ -31,6 +31,7 @@ impl Facts {
             disk_used_bytes: Some(sizes.data + if is_shared { 0 } else { sizes.log }),
             disk_free_bytes: free.min().filter(|free| *free != u64::MAX),
             certificate_expiry: self.certificate_expiries().into_iter().flatten().min(),
+            alarms: self.service.published.alarms.raised(),
             ..MemberStatus::default()
         })
     }

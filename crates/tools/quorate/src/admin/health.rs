@@ -27,12 +27,15 @@ pub(crate) fn started(subject: &Subject) -> Response {
 }
 
 /// Readiness: whether the server is serving clients, be it as part of a quorum, standalone, or in
-/// read-only mode.
+/// read-only mode. The body also names the alarms that are raised.
 pub(crate) fn ready(subject: &Subject) -> Response {
     match subject.handle().map(server::Handle::health) {
         None => line(StatusCode::SERVICE_UNAVAILABLE, "the server is recovering its data"),
         Some(Health::Serves(role)) => {
-            line(StatusCode::OK, &format!("serving clients; server state: {role}"))
+            let alarms = subject.handle().map(server::Handle::alarms).unwrap_or_default();
+            let mut parts = vec![format!("serving clients; server state: {role}")];
+            parts.extend(alarms.iter().map(ToString::to_string));
+            line(StatusCode::OK, &parts.join("; "))
         }
         Some(Health::Waits(reason) | Health::Failed(reason)) => {
             line(StatusCode::SERVICE_UNAVAILABLE, &reason)

@@ -3,7 +3,7 @@
 use crate::ensemble::{Report, State};
 use client_core::Host;
 use expect_test::{Expect, expect};
-use four_letter_words::MemberStatus;
+use four_letter_words::{Alarm, MemberStatus};
 
 fn lines(voters: i64) -> String {
     (1..=voters).map(|id| format!("server.{id}=zk{id}:2888:3888:participant\n")).collect()
@@ -39,6 +39,15 @@ fn check(state: &State, expected: &Expect) {
         None => " ?",
     });
     expected.assert_eq(&format!("{};{}", overview.summary, advice.collect::<String>()));
+}
+
+#[test]
+fn an_alarm_degrades_the_ensemble() {
+    let alarms = vec![Alarm { name: "memory".to_owned(), message: "delete znodes".to_owned() }];
+    let state = polled([Some(MemberStatus { alarms, ..member(1, "leader", 3) })]);
+    check(&state, &expect!["Degraded: 3 of 3 voters are in sync; yes yes yes"]);
+    let problems = super::overview(&state, 0).problems;
+    assert_eq!(problems, ["Member 1 has the alarm memory: delete znodes"]);
 }
 
 #[test]
