@@ -24,6 +24,7 @@ export type Calls = {
   session: [OfSession, SessionDetail];
   locks: [Filter, Locks];
   lock: [AtPath, Lock];
+  top: [Ranking, Usage];
   services: [AtAgent, Services];
   service: [Named, ServiceDetail];
   hosts: [AtAgent, Hosts];
@@ -557,6 +558,60 @@ since: number, session: string, client: string | null,
  * The first bytes of the znode's data, where clients store their own name.
  */
 label: string, };
+
+/**
+ * Requests the highest rows by one column.
+ */
+export type Ranking = { by: UsageColumn, };
+
+/**
+ * A column of [`UsageRow`].
+ */
+export type UsageColumn = "requests" | "bytes" | "watches" | "ephemerals" | "stored";
+
+/**
+ * The heaviest users of all members, up to 10 of each kind.
+ */
+export type Usage = { sessions: Array<UsageRow>, addresses: Array<UsageRow>, identities: Array<UsageRow>,
+/**
+ * Each row includes all znodes below its path. Paths are omitted if the user may not read
+ * their parent.
+ */
+paths: Array<UsageRow>, rateLimits: Array<RateLimit>,
+/**
+ * The members that have sent no report, each with the reason.
+ */
+problems: Array<string>, hints: Array<string>, };
+
+/**
+ * What a session, address, identity or subtree uses.
+ */
+export type UsageRow = { name: string,
+/**
+ * The address of a session's client.
+ */
+client: string | null,
+/**
+ * The member that a session's client is connected to.
+ */
+server: string | null,
+/**
+ * Requests per second.
+ */
+requests: number,
+/**
+ * Bytes per second.
+ */
+bytes: number, watches: number, ephemerals: number, stored: number, };
+
+/**
+ * A limit on the request rate of an address or identity, on one member.
+ */
+export type RateLimit = { client: string, server: string | null, requestsPerSecond: number,
+/**
+ * How many requests the limit has delayed.
+ */
+delayed: number, };
 
 /**
  * Names an agent by its index in `About.agents`.

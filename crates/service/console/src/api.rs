@@ -62,6 +62,7 @@ macro_rules! with_calls {
             reads "session" sessions::one(OfSession) -> SessionDetail,
             reads "locks" sessions::locks(Filter) -> Locks,
             reads "lock" sessions::lock(AtPath) -> Lock,
+            reads "top" top::overview(Ranking) -> Usage,
             reads "services" registry::services(AtAgent) -> Services,
             reads "service" registry::service(Named) -> ServiceDetail,
             reads "hosts" registry::hosts(AtAgent) -> Hosts,
@@ -84,5 +85,6 @@ pub(crate) mod access;
 pub(crate) mod ensemble;
 pub(crate) mod registry;
 pub(crate) mod sessions;
+pub(crate) mod top;
 pub(crate) mod transactions;
 pub(crate) mod tree;

@@ -20,6 +20,7 @@ mod registry;
 mod routes;
 mod servers;
 mod sessions;
+mod top;
 mod transactions;
 mod tree;
 mod upstream;

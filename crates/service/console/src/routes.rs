@@ -4,7 +4,7 @@ use crate::access::User;
 use crate::api::access::{Credentials, FailureKind};
 use crate::api::{self};
 use crate::failure::{Result, invalid};
-use crate::{Console, access, ensemble, registry, sessions, transactions, tree};
+use crate::{Console, access, ensemble, registry, sessions, top, transactions, tree};
 use axum::Router;
 use axum::body::{Body, HttpBody};
 use axum::extract::Request;
@@ -76,7 +76,8 @@ macro_rules! dispatch {
             arguments: Value,
             peer: Option<SocketAddr>,
         ) -> Result<String> {
-            use api::{access::*, ensemble::*, registry::*, sessions::*, transactions::*, tree::*};
+            use api::{access::*, ensemble::*, registry::*, sessions::*};
+            use api::{top::*, transactions::*, tree::*};
             let change = match name {
                 $($name => dispatch!(@$access user, arguments),)*
                 _ => return Err(invalid(format!("there is no call {name:?}"))),

@@ -98,7 +98,7 @@ async fn watches(
     Ok(Vec::new())
 }
 
-async fn readable_parents(user: &User<'_>, paths: &[&str]) -> Result<SortedSet<String>> {
+pub(crate) async fn readable_parents(user: &User<'_>, paths: &[&str]) -> Result<SortedSet<String>> {
     let paths = paths.iter().filter_map(|path| inside(user, path));
     let parents: SortedSet<String> = paths.map(|path| parent(&path).to_owned()).collect();
     let (client, mut readable) = (user.client().await?, SortedSet::new());
@@ -116,14 +116,14 @@ async fn readable_parents(user: &User<'_>, paths: &[&str]) -> Result<SortedSet<S
 }
 
 /// A server's path as the user sees it; `None` if it is outside the chroot.
-fn inside(user: &User<'_>, path: &str) -> Option<String> {
+pub(crate) fn inside(user: &User<'_>, path: &str) -> Option<String> {
     match path.strip_prefix(user.servers().ok()?.connect.chroot.as_str())? {
         "" => Some("/".to_owned()),
         rest => rest.starts_with('/').then(|| rest.to_owned()),
     }
 }
 
-fn parent(path: &str) -> &str {
+pub(crate) fn parent(path: &str) -> &str {
     wire::parent_and_name(path).map(|(parent, _)| parent).filter(|it| !it.is_empty()).unwrap_or("/")
 }
 

@@ -27,6 +27,7 @@ fn the_page_has_the_types_of_the_json() {
         &api::ensemble::declarations(),
         &api::tree::declarations(),
         &api::sessions::declarations(),
+        &api::top::declarations(),
         &api::registry::declarations(),
         &api::transactions::declarations(),
     ];

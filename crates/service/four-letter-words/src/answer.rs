@@ -7,7 +7,7 @@ use std::fmt::{self, Display, Write};
 use crate::status::json;
 use crate::{
     Conf, Connection, DirectorySizes, Dump, Environment, MemberStatus, Mode, Server, SessionWatch,
-    Stat, WatchesByPath, WatchesBySession, WatchesSummary, Word,
+    Stat, Top, WatchesByPath, WatchesBySession, WatchesSummary, Word,
 };
 
 /// The response to most words while the server is not serving clients.
@@ -44,6 +44,10 @@ pub trait Source {
     fn member_status(&self) -> MemberStatus;
     /// The watches of a session that is connected to this server. A long list is truncated.
     fn watches_of(&self, session: SessionId) -> Vec<SessionWatch>;
+    /// The data for `qtop`. Measuring it may block for a moment.
+    fn top(&self) -> Top {
+        Top::default()
+    }
     /// The trace mask.
     fn trace_mask(&self) -> i64;
     /// Changes the trace mask.
@@ -83,6 +87,7 @@ pub fn answer(word: Word, argument: &[u8], source: &mut impl Source) -> String {
         Word::Isro => isro(source.mode()).to_owned(),
         Word::Mntr => source.metrics(),
         Word::Qsts => json(&source.member_status()),
+        Word::Qtop => json(&source.top()),
         Word::Qwch => json(&source.watches_of(SessionId(number))),
         Word::Ruok => "imok".to_owned(),
         Word::Srst => {

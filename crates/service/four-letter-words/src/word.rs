@@ -45,6 +45,7 @@ words! {
     Isro "isro" false "Whether the server is read-only.",
     Mntr "mntr" true "Every metric.",
     Qsts "qsts" false "The status of the server as JSON, also without a quorum.",
+    Qtop "qtop" true "The clients and paths that use the most resources, as JSON.",
     Qwch "qwch" true "The watches of one session, as JSON.",
     Ruok "ruok" false "Whether the process responds.",
     Srst "srst" true "Resets the server's statistics.",
@@ -136,7 +137,7 @@ mod tests {
         for bytes in [b"lsnp", b"RUOK", b"\0\0\0\x2c", &TELNET_INTERRUPT] {
             assert_eq!(Word::parse(bytes), None);
         }
-        assert_eq!(Word::ALL.len(), 20);
+        assert_eq!(Word::ALL.len(), 21);
     }
 
     #[test]

@@ -198,6 +198,10 @@ impl Source for Facts {
         self.session_watches(session)
     }
 
+    fn top(&self) -> four_letter_words::Top {
+        crate::top::report(&self.service)
+    }
+
     fn trace_mask(&self) -> i64 {
         self.service.trace_mask.load(Ordering::Relaxed)
     }

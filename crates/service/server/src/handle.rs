@@ -16,7 +16,7 @@ use wire::Id;
 
 /// Access to a running server.
 #[derive(Clone)]
-pub struct Handle(Weak<Service>);
+pub struct Handle(pub(crate) Weak<Service>);
 
 /// Whether a server serves clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -172,4 +172,4 @@ impl Handle {
 
 /// Read, write, create, delete and admin.
 const PERMISSIONS: u32 = 5;
-const STOPPED: &str = "the server has stopped";
+pub(crate) const STOPPED: &str = "the server has stopped";

@@ -59,6 +59,7 @@ mod table;
 mod threads;
 #[cfg_attr(not(feature = "kerberos"), path = "tickets_absent.rs")]
 mod tickets;
+mod top;
 mod tree_source;
 mod wakes;
 
@@ -77,6 +78,7 @@ pub use restore::RestoreError;
 pub use server::{Options, Recovered, Server, StartError};
 pub use storage::{LockError, StdDisk, StdFile};
 pub use sync::before_abort;
+pub use top::Client;
 
 #[cfg(test)]
 mod tests;

@@ -16,13 +16,14 @@ mod request;
 mod session;
 mod turn;
 
+pub(crate) use session::{Lost, Operator, Session};
+
 use crate::export;
 use crate::handle::Remote;
 use crate::service::Service;
 use crate::settings::Settings;
 use crate::sync::lock;
 use base::{WallTime, Zxid};
-use session::Operator;
 use std::fs::{self, File};
 use std::io::{self, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};

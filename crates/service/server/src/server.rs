@@ -398,6 +398,8 @@ where
         stopping: AtomicBool::new(false),
         listing: tokio::sync::Mutex::default(),
         trace_mask: AtomicI64::new(TRACE_MASK),
+        accounting: crate::top::Accounting::default(),
+        rate_limits: crate::top::RateLimits::default(),
     });
     service.settle();
     Ok(service)

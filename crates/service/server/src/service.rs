@@ -22,6 +22,7 @@ use crate::settings::Settings;
 use crate::snapshots::Snapshots;
 use crate::standing::Standing;
 use crate::sync::{StopOnPanic, lock, must};
+use crate::top::{Accounting, RateLimits, Samples};
 use crate::wakes::Wakes;
 use base::{ConnectionId, SessionId, Time};
 use config::Speaks;
@@ -68,6 +69,8 @@ pub(crate) struct Service {
     pub(crate) listing: tokio::sync::Mutex<()>,
     /// The value that `gtmk` shows and `stmk` sets. It has no other effect.
     pub(crate) trace_mask: AtomicI64,
+    pub(crate) accounting: Accounting,
+    pub(crate) rate_limits: RateLimits,
 }
 
 /// The part of a worker's state that other threads can access. Its alignment prevents false sharing
@@ -85,6 +88,8 @@ pub(crate) struct Worker {
     pub(crate) wakes: Wakes,
     /// The counters of the worker's connections.
     pub(crate) counters: Mutex<Counters>,
+    /// The paths of sampled requests. No other lock is taken while this one is held.
+    pub(crate) samples: Mutex<Samples>,
     /// The number of the worker's connections, including those being handed to it.
     open: AtomicUsize,
 }

@@ -8,6 +8,7 @@
 
 use crate::service::Worker;
 use crate::sync::must;
+use crate::top::Traffic;
 use base::ConnectionId;
 use keeper::{Connection, Tally};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard};
@@ -34,6 +35,7 @@ pub(crate) struct State {
     pub(crate) is_sending: bool,
     /// Whether the client has connected to the port that accepts only TLS.
     pub(crate) is_at_secure_port: bool,
+    pub(crate) traffic: Traffic,
 }
 
 impl Entry {
@@ -107,6 +109,7 @@ impl Table {
             touched: false,
             is_sending: false,
             is_at_secure_port: false,
+            traffic: Traffic::default(),
         };
         let entry = Arc::new(Entry { state: Mutex::new(state), worker: Arc::clone(worker) });
         slot.entry = Some(Arc::clone(&entry));

@@ -10,6 +10,7 @@ mod reconfiguration;
 mod secure;
 mod slow_disk;
 mod space;
+mod top;
 
 use crate::{LockError, Options, Server, StartError};
 use client::{Client, create, get, set, word};

@@ -134,6 +134,17 @@ impl Tree {
         }
     }
 
+    /// Begins a walk for statistics. It is always fuzzy and has no ACLs, so it needs little memory.
+    pub fn begin_survey(&self) -> Walk {
+        Walk {
+            cursor: self.cursors.begin(self.last_txn, false),
+            digest: self.digest_applied(),
+            start: self.last_txn,
+            sessions: self.sessions().collect(),
+            acls: Vec::new(),
+        }
+    }
+
     /// Makes later walks list the tree exactly as it was when they began. This takes memory for
     /// nodes that change before they are listed.
     pub fn walk_exactly(&mut self) {

@@ -7,6 +7,7 @@ mod migrations;
 mod replacements;
 mod restores;
 mod runbook;
+mod top;
 mod totem;
 mod validation;
 mod volumes;

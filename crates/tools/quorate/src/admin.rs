@@ -11,6 +11,7 @@
 
 mod access;
 mod answer;
+mod clients;
 mod commands;
 mod health;
 mod json;

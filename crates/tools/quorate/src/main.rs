@@ -29,6 +29,7 @@ mod serve;
 mod signals;
 mod sources;
 mod test_server;
+mod top;
 mod web_console;
 
 use clap::{Parser, Subcommand};
@@ -66,6 +67,7 @@ enum Command {
     #[cfg(not(feature = "transactions"))]
     Tx(omitted::Omitted),
     Console(web_console::Arguments),
+    Top(top::Arguments),
     Inspect(commands::inspect::Arguments),
     Bench(bench::Arguments),
     #[cfg(feature = "simulator")]
@@ -132,6 +134,7 @@ fn run(command: Command) -> ExitCode {
             let level = level.as_deref().unwrap_or("warn,console=info,web=info,tls=info");
             logging::to_stderr(Some(level), || web_console::run(&arguments))
         }
+        Command::Top(arguments) => top::run(&arguments),
         Command::Inspect(arguments) => commands::inspect::run(&arguments),
         Command::Bench(arguments) => bench::run(&arguments),
         #[cfg(feature = "simulator")]

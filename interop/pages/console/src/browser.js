@@ -10,6 +10,7 @@ import { ensemble } from "./scenarios/ensemble.js";
 import { java } from "./scenarios/java.js";
 import { registry } from "./scenarios/registry.js";
 import { sessions } from "./scenarios/sessions.js";
+import { top } from "./scenarios/top.js";
 import { transactions } from "./scenarios/transactions.js";
 import { tree } from "./scenarios/tree.js";
 
@@ -19,7 +20,7 @@ import { tree } from "./scenarios/tree.js";
  * @typedef {(fixture: Fixture, visit: Visit) => Promise<void>} Scenario
  */
 
-const SCENARIOS = [ensemble, java, tree, sessions, registry, transactions, access];
+const SCENARIOS = [ensemble, java, tree, sessions, top, registry, transactions, access];
 
 const [binary, ...names] = process.argv.slice(2);
 const selected = SCENARIOS.filter(({ name }) => names.length === 0 || names.includes(name));

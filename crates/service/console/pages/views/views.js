@@ -33,6 +33,11 @@ export const VIEWS = [
     isOffered: hasServers,
   },
   {
+    name: "top",
+    load: async () => (await import("./top.js")).TopView,
+    isOffered: hasServers,
+  },
+  {
     name: "locks",
     load: async () => (await import("./locks.js")).LocksView,
     isOffered: hasServers,

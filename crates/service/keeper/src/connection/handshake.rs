@@ -16,6 +16,13 @@ impl Connection {
         self.phase == Phase::Fresh
     }
 
+    /// The identities that the client has proved so far. A change replaces the `Arc`, if the caller
+    /// holds a clone of it.
+    #[must_use]
+    pub fn identities(&self) -> &crate::Ids {
+        &self.ids
+    }
+
     /// Handles the connect request. If it is malformed, or the client has seen a later zxid than
     /// this server, the connection is closed without a response, so that the client tries another
     /// server.

@@ -16,6 +16,12 @@ pub struct WatchUsage {
 }
 
 impl Watches {
+    /// The path of each watch that [`Watches::usage`] counts for a connection.
+    pub fn paths_of(&self, connection: ConnectionId) -> impl Iterator<Item = &str> {
+        let held = [&self.data, &self.child].map(|manager| manager.connections.get(&connection));
+        held.into_iter().flatten().flat_map(|held| &held.paths).map(|path| &**path)
+    }
+
     /// The watches of one connection. Takes constant time.
     #[must_use]
     pub fn usage(&self, connection: ConnectionId) -> WatchUsage {

@@ -6,6 +6,7 @@ use crate::counters::Counters;
 use crate::hub::Hub;
 use crate::service::Service;
 use crate::sync::lock;
+use crate::top::Pacing;
 use base::{SessionId, Zxid};
 use four_letter_words::{TELNET_INTERRUPT, Word};
 use keeper::{Connection, Desk, Frame, Frames, Submissions, WatchSource, Watches};
@@ -72,14 +73,21 @@ impl ConnectionTask {
             submissions,
         };
         state.connection.resume(&mut desk);
-        let mut cutter = FrameSplitter { service, frames, remote: *remote, large };
+        let pacing = (service.rate_limits.version() != 0).then_some(&mut self.pacing);
+        let mut cutter = FrameSplitter { service, frames, remote: *remote, large, pacing };
         let (consumed, cut) = cutter.cut_frames(bytes, &mut state.connection, &mut desk);
+        let is_measuring = service.accounting.is_measuring(desk.now);
         let LazyWatches { guard, mut counters, .. } = watches;
         drop(guard);
         let tally = state.connection.take_tally();
         counters.connection_did(&tally);
         counters.metrics.counters.bytes_received_count += consumed as u64;
         drop(counters);
+        state.traffic.requests += tally.received;
+        state.traffic.bytes += consumed as u64;
+        if is_measuring {
+            lock(&worker.samples).take(&bytes[..consumed], &tree);
+        }
         if let Some(reason) = state.connection.take_refusal() {
             tracing::warn!(%remote, reason, "a client failed to authenticate");
             penalty.begin();
@@ -99,6 +107,8 @@ struct FrameSplitter<'a> {
     frames: &'a mut Frames,
     remote: SocketAddr,
     large: &'a mut u64,
+    /// `None` while the server has no rate limits.
+    pacing: Option<&'a mut Pacing>,
 }
 
 impl FrameSplitter<'_> {
@@ -120,6 +130,11 @@ impl FrameSplitter<'_> {
                 }
                 Ok(Frame::Payload(range)) => {
                     let frame = &bytes[at + range.start..at + range.end];
+                    if let Some(pacing) = &mut self.pacing
+                        && !pacing.admit(self.service, connection, frame, desk.now)
+                    {
+                        return (at, BatchEnd::Paused);
+                    }
                     if !self.admit(frame, connection, desk) {
                         return (at, BatchEnd::Refused);
                     }

@@ -29,6 +29,7 @@ use crate::fairness::yield_to_sockets;
 use crate::service::{Seat, Service};
 use crate::sync::lock;
 use crate::table::Entry;
+use crate::top::{self, Pacing};
 use base::SessionId;
 use idle::{Hold, Idle, Penalty, Stall};
 use keeper::{Connection, Frames};
@@ -65,6 +66,7 @@ pub(crate) struct ConnectionTask {
     idle: Idle,
     stall: Stall,
     penalty: Penalty,
+    pacing: Pacing,
     /// Bytes of large requests in flight, as counted by [`crate::limits`].
     large: u64,
     /// Whether [`ConnectionTask::leave`] has run.
@@ -122,6 +124,7 @@ impl ConnectionTask {
             idle: Idle::default(),
             stall: Stall::default(),
             penalty: Penalty::default(),
+            pacing: Pacing::default(),
             large: 0,
             has_left: false,
             service,
@@ -165,7 +168,7 @@ impl ConnectionTask {
         if sent_all && self.outgoing.take_resume_due() {
             return self.feed(&[]);
         }
-        if !self.wants_more {
+        if !self.wants_more || self.pacing.poll(cx, &self.service).is_pending() {
             return self.wait(cx, sent_all);
         }
         match self.hold(cx, outstanding) {
@@ -221,6 +224,7 @@ impl ConnectionTask {
             (connection.id(), connection.session(), connection.last_heard())
         };
         service.hub.table.remove(id);
+        top::connection_closed(service, &self.entry);
         lock(&service.hub.watches).remove_connection(id);
         service.limits.large_done(std::mem::take(&mut self.large));
         service.limits.leave(self.remote.ip());

@@ -73,6 +73,7 @@ impl ConnectionTask {
                 return Ok(Some(ConnectionStatus::at(&state.connection)));
             }
             state.connection.take_output(bytes);
+            state.traffic.bytes += bytes.len() as u64;
             let is_last = state.connection.is_closed();
             drop(state);
             *resume_due |= bytes.len() >= OUTBOX_PAUSE_BYTES;

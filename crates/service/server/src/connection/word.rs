@@ -56,8 +56,8 @@ impl ConnectionTask {
 
 /// Whether the work for a word grows with the number of connections, sessions or watches.
 fn is_listing(word: Word) -> bool {
-    use Word::{Cons, Crst, Dump, Stat, Wchc, Wchp};
-    matches!(word, Cons | Crst | Dump | Stat | Wchc | Wchp)
+    use Word::{Cons, Crst, Dump, Qtop, Stat, Wchc, Wchp};
+    matches!(word, Cons | Crst | Dump | Qtop | Stat | Wchc | Wchp)
 }
 
 /// Listings run one at a time, so that they occupy at most one processor.

@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 use wire::{ConnectRequest, ConnectResponse, Id, OpCode, ReplyHeader, RequestHeader, xid};
 
 /// The session, open until this is dropped.
-pub(super) struct Session {
+pub(crate) struct Session {
     service: Arc<Service>,
     worker: Arc<Worker>,
     entry: Arc<Entry>,
@@ -35,14 +35,14 @@ pub(super) struct Session {
 
 /// The session has ended, or a response timed out. The outcome of the last request is unknown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Lost;
+pub(crate) struct Lost;
 
-/// The operator who requested the restore, for the audit log.
+/// The operator on whose behalf the session acts, for the audit log.
 #[derive(Clone, Debug)]
-pub(super) struct Operator {
-    pub(super) address: IpAddr,
+pub(crate) struct Operator {
+    pub(crate) address: IpAddr,
     /// The operator's authenticated identities.
-    pub(super) ids: Vec<Id>,
+    pub(crate) ids: Vec<Id>,
 }
 
 impl Session {
@@ -58,7 +58,8 @@ impl Session {
         while !service.is_stopping() && Instant::now() < until {
             if service.mode().is_some()
                 && let Some(worker) = service.workers.first()
-                && let Ok(session) = Session::begin(service, worker, operator)
+                && let Ok(Some(session)) =
+                    Session::begin(service, worker, operator, SessionId::NONE)
             {
                 return Ok(session);
             }
@@ -69,11 +70,22 @@ impl Session {
         Err(RestoreError::Incomplete(reason.to_owned()))
     }
 
+    /// Takes over a client's session; `None` if there is no such session.
+    pub(crate) fn resume(
+        service: &Arc<Service>,
+        operator: &Operator,
+        id: SessionId,
+    ) -> Result<Option<Session>, Lost> {
+        Session::begin(service, service.workers.first().ok_or(Lost)?, operator, id)
+    }
+
+    /// Resumes the session `id`, or opens a new one; `None` if the server refuses that.
     fn begin(
         service: &Arc<Service>,
         worker: &Arc<Worker>,
         operator: &Operator,
-    ) -> Result<Session, Lost> {
+        id: SessionId,
+    ) -> Result<Option<Session>, Lost> {
         let (keeper, now) = (&service.settings.keeper, service.clock.now());
         let remote = SocketAddr::new(operator.address, 0);
         let entry = service.hub.table.insert(worker, |id| {
@@ -95,12 +107,14 @@ impl Session {
             heard: Instant::now(),
         };
         let mut request = Vec::new();
-        ConnectRequest::new_session(TIMEOUT_MS).encode(&mut request);
+        let (session_id, password) = (id.0, &keeper::password(id));
+        ConnectRequest { session_id, password, ..ConnectRequest::new_session(TIMEOUT_MS) }
+            .encode(&mut request);
         session.give(&request)?;
         let answer = session.frame()?;
         let response = ConnectResponse::decode(&mut Reader::new(&answer)).map_err(|_| Lost)?;
         session.id = SessionId(response.session_id);
-        if session.id == SessionId::NONE { Err(Lost) } else { Ok(session) }
+        Ok(Some(session).filter(|session| session.id != SessionId::NONE))
     }
 
     pub(super) fn id(&self) -> SessionId {
@@ -108,7 +122,7 @@ impl Session {
     }
 
     /// Sends a request. Responses arrive in request order.
-    pub(super) fn send(&mut self, op: OpCode, body: &[u8]) -> Result<(), Lost> {
+    pub(crate) fn send(&mut self, op: OpCode, body: &[u8]) -> Result<(), Lost> {
         self.xid += 1;
         let mut frame = Vec::with_capacity(REQUEST_HEADER_SIZE + body.len());
         RequestHeader { xid: self.xid, op: op.number() }.encode(&mut frame);
@@ -117,7 +131,7 @@ impl Session {
     }
 
     /// Waits for the next response, and returns its error code (0 for success) and its body.
-    pub(super) fn answer(&mut self) -> Result<(i32, Vec<u8>), Lost> {
+    pub(crate) fn answer(&mut self) -> Result<(i32, Vec<u8>), Lost> {
         loop {
             let mut frame = self.frame()?;
             let header = ReplyHeader::decode(&mut Reader::new(&frame)).map_err(|_| Lost)?;

@@ -8,6 +8,7 @@ mod process;
 mod server;
 mod watches;
 
+use crate::admin::clients;
 use crate::admin::json::{Json, Object};
 use crate::admin::subject::Subject;
 use ::server::Facts;
@@ -34,6 +35,11 @@ pub(crate) enum Work {
     Restore,
     /// Closes connections. Requires all permissions on `/`.
     Shed,
+    /// Ends a session. Requires all permissions on `/`.
+    EndSession,
+    /// Sets or removes a rate limit, even while the server is not serving clients. Requires all
+    /// permissions on `/`.
+    LimitRate,
 }
 
 /// The input of commands that also run while the server is not serving clients.
@@ -53,7 +59,7 @@ macro_rules! commands {
     };
 }
 
-use Work::{Always, Restore, Serving, Shed, Snapshot};
+use Work::{Always, EndSession, LimitRate, Restore, Serving, Shed, Snapshot};
 
 commands! {
     "configuration" "conf" "config" => Serving(server::configuration),
@@ -61,6 +67,7 @@ commands! {
     "connections" "cons" => Serving(connections::full),
     "dirs" => Serving(server::directories),
     "dump" => Serving(server::dump),
+    "end_session" => EndSession,
     "environment" "env" "envi" => Always(process::environment),
     "get_trace_mask" "gtmk" => Always(process::trace_mask),
     "hash" => Serving(server::digests),
@@ -68,9 +75,11 @@ commands! {
     "is_read_only" "isro" => Serving(server::is_read_only),
     "last_snapshot" "lsnp" => Serving(server::last_snapshot),
     "leader" "lead" => Serving(member::leader),
+    "limit_rate" => LimitRate,
     "monitor" "mntr" => Always(process::monitor),
     "observer_connection_stat_reset" "orst" => Serving(member::reset_observers),
     "observers" "obsr" => Serving(member::observers),
+    "rate_limits" => Always(clients::rate_limits),
     "restore" "rest" => Restore,
     "ruok" => Serving(server::are_you_ok),
     "server_stats" "srvr" => Serving(server::statistics),
@@ -80,6 +89,7 @@ commands! {
     "stat_reset" "srst" => Serving(server::reset),
     "stats" "stat" => Serving(connections::statistics),
     "system_properties" "sysp" => Always(process::system_properties),
+    "top" "qtop" => Serving(clients::top),
     "voting_view" => Serving(member::voting_view),
     "watch_summary" "wchs" => Serving(watches::summary),
     "watches" "wchc" => Serving(watches::by_session),
@@ -100,17 +110,17 @@ impl Command {
 
     /// Whether the command requires POST instead of GET.
     pub(crate) fn is_post(&self) -> bool {
-        matches!(self.work, Restore | Shed)
+        matches!(self.work, Restore | Shed | EndSession | LimitRate)
     }
 
     /// Whether the command requires that the server is serving clients.
     pub(crate) fn needs_serving(&self) -> bool {
-        !matches!(self.work, Always(_))
+        !matches!(self.work, Always(_) | LimitRate)
     }
 
     /// Whether the command requires all permissions on `/`.
     pub(crate) fn needs_authorization(&self) -> bool {
-        matches!(self.work, Snapshot | Restore | Shed)
+        matches!(self.work, Snapshot | Restore | Shed | EndSession | LimitRate)
     }
 }
 

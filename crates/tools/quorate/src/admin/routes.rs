@@ -2,6 +2,7 @@
 
 use crate::admin::access::{self, Requester};
 use crate::admin::answer::Answer;
+use crate::admin::clients;
 use crate::admin::commands::{self, Command, CommandInput, Work, serves};
 use crate::admin::health;
 use crate::admin::json::Object;
@@ -122,6 +123,8 @@ async fn carry_out(
         .into_response(),
         Work::Snapshot => crate::admin::transfer::snapshot(site, command.name(), &parameters).await,
         Work::Restore => crate::admin::transfer::restore(site, command.name(), asker, body).await,
+        Work::EndSession => clients::act(site, command.name(), asker, body, clients::end).await,
+        Work::LimitRate => clients::act(site, command.name(), asker, body, clients::limit).await,
         Work::Shed => shed(&site, command.name(), body).await.into_response(),
     }
 }

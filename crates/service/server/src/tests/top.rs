@@ -1,0 +1,154 @@
+//! Tests the report of the heaviest clients, ending a session, and rate limits.
+
+use super::Running;
+use super::client::{Client, create, get};
+use crate::{Handle, Remote};
+use base::SessionId;
+use four_letter_words::{Source, Top, TopRow};
+use jute::{Encode, put_buffer, put_int};
+use std::net::{IpAddr, Ipv4Addr};
+use std::num::NonZeroU32;
+use std::time::{Duration, Instant};
+use wire::{CreateRequest, OpCode};
+
+const OPERATOR: Remote<'_> = Remote {
+    address: IpAddr::V4(Ipv4Addr::LOCALHOST),
+    scheme: "ip",
+    credentials: None,
+    subject: None,
+};
+
+fn handle(running: &Running) -> Handle {
+    running.server.as_ref().unwrap().handle()
+}
+
+fn limit(running: &Running, client: &str, rate: u32) {
+    handle(running).limit_rate(&client.parse().unwrap(), NonZeroU32::new(rate), OPERATOR).unwrap();
+}
+
+/// A new report. Those of the last second are reused, so this advances the clock.
+fn report(running: &Running) -> Top {
+    running.server.as_ref().unwrap().skip_time(Duration::from_secs(1));
+    handle(running).facts().unwrap().top()
+}
+
+fn row<'a>(rows: &'a [TopRow], name: &str) -> &'a TopRow {
+    rows.iter().find(|row| row.name == name).unwrap_or_else(|| panic!("no {name} in {rows:?}"))
+}
+
+impl Client {
+    fn send_digest(&mut self, credentials: &str) {
+        self.send(OpCode::Auth, |out| {
+            put_int(out, 0);
+            put_buffer(out, Some(b"digest"));
+            put_buffer(out, Some(credentials.as_bytes()));
+        });
+    }
+
+    fn send_reads(&mut self, count: usize) {
+        for _ in 0..count {
+            self.send(OpCode::GetData, |out| get("/", false).encode(out));
+        }
+    }
+
+    fn expect_replies(&mut self, count: usize) {
+        (0..count).for_each(|_| assert_eq!(self.answer().unwrap().header.err, 0));
+    }
+
+    fn create_member(&mut self, path: &str, data: &[u8]) {
+        let request = CreateRequest { flags: 1, ..create(path, data) };
+        assert_eq!(self.call(OpCode::Create, |out| request.encode(out)).header.err, 0);
+    }
+}
+
+#[test]
+fn a_report_attributes_watches_and_znodes_and_shows_no_credentials() {
+    let running = Running::start(&[]);
+    let mut client = Client::dial(running.address);
+    let session = SessionId(client.handshake(0, &[0; 16]).unwrap().session_id);
+    client.send_digest("app:secret");
+    client.send_digest("secret");
+    for path in ["/a", "/ab", "/a/b"] {
+        client.create(path, &[0; 1_000]);
+    }
+    client.create_member("/a/b/c", &[0; 100]);
+    client.get("/a/b", true).unwrap();
+    client.get("/ab", true).unwrap();
+    let mut top = report(&running);
+    while top.is_scanning {
+        client.get("/", false).unwrap();
+        top = report(&running);
+    }
+    let held = |row: &TopRow| (row.watches, row.ephemerals, row.stored_bytes);
+    assert_eq!(held(row(&top.sessions, &session.to_string())), (2, 1, 106));
+    assert_eq!(held(row(&top.addresses, "127.0.0.1")), (2, 1, 106));
+    assert_eq!(held(row(&top.identities, "digest:app")), (2, 1, 106));
+    assert_eq!(held(row(&top.paths, "/a")), (1, 1, 1_002 + 1_004 + 106));
+    assert_eq!(held(row(&top.paths, "/ab")), (1, 0, 1_003));
+    assert!(!format!("{top:?}").contains("secret"));
+}
+
+#[test]
+fn a_report_counts_the_requests_of_clients_that_have_left() {
+    let running = Running::start(&[]);
+    Client::open(running.address).create("/hot", &[0; 1_000]);
+    report(&running);
+    for _ in 0..10 {
+        let mut client = Client::open(running.address);
+        client.send_digest("batch:secret");
+        client.get("/hot", false).unwrap();
+        client.call(OpCode::CloseSession, |_| {});
+        client.rest();
+    }
+    let top = report(&running);
+    let rate = |count: u64| (count * 1_000).div_ceil(top.interval_ms);
+    assert_eq!(row(&top.identities, "digest:batch").requests, rate(40));
+    assert!(row(&top.addresses, "127.0.0.1").bytes > rate(10_000));
+    assert_eq!(row(&top.paths, "/hot").requests, rate(10));
+    assert!(row(&top.paths, "/hot").bytes > rate(10_000));
+}
+
+#[test]
+fn an_operator_ends_a_session() {
+    let running = Running::start(&[]);
+    let mut client = Client::dial(running.address);
+    let opened = client.handshake(0, &[0; 16]).unwrap();
+    client.create_member("/member", b"");
+    let end = |id| handle(&running).end_session(SessionId(id), OPERATOR).unwrap();
+    assert_eq!([opened.session_id, opened.session_id, 0].map(end), [true, false, false]);
+    assert_eq!(Client::open(running.address).get("/member", false), Err(super::NO_NODE));
+    assert!(client.answer().is_none());
+    let resumed = Client::dial(running.address).handshake(opened.session_id, &opened.password);
+    assert_eq!(resumed.unwrap().timeout_ms, 0);
+}
+
+#[test]
+fn the_connections_of_an_identity_share_its_rate_limit() {
+    let running = Running::start(&[]);
+    limit(&running, "digest:app", 50);
+    let mut other = Client::open(running.address);
+    other.send_reads(100);
+    other.expect_replies(100);
+    assert_eq!(handle(&running).rate_limits()[0].delayed, 0);
+    let started = Instant::now();
+    let mut clients = [(); 3].map(|()| Client::open(running.address));
+    for client in &mut clients {
+        client.send_digest("app:secret");
+        client.send_reads(12);
+    }
+    clients.iter_mut().for_each(|client| client.expect_replies(13));
+    // The last of 36 slots is 700 ms after the first, and may be used 100 ms early.
+    assert!(started.elapsed() >= Duration::from_millis(600));
+}
+
+#[test]
+fn a_rate_limit_does_not_end_the_sessions_of_a_client_with_a_backlog() {
+    let running = Running::start(&[("tickTime", "100")]); // sessions expire after 2 s
+    let mut clients = [(); 5].map(|()| Client::open(running.address));
+    limit(&running, "127.0.0.1", 1);
+    clients.iter_mut().for_each(|client| client.send_reads(1_000));
+    clients.iter_mut().for_each(|client| client.expect_replies(6));
+    limit(&running, "127.0.0.1", 0);
+    clients.iter_mut().for_each(|client| client.expect_replies(994));
+    assert!(handle(&running).rate_limits().is_empty());
+}

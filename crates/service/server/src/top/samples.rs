@@ -1,0 +1,128 @@
+//! Samples the paths of requests. Each worker has its own samples.
+//!
+//! After a report, every request is sampled at first. The sampling probability then halves after
+//! each [`SAMPLES_PER_STEP`] samples, and their weight doubles. A quiet server is therefore counted
+//! exactly, and the work on a busy server grows only with the logarithm of its request rate.
+
+use super::names::subtrees;
+use super::sketch::Sketch;
+use four_letter_words::TopRow;
+use jute::{Decode, Reader};
+use tree::Tree;
+use wire::{OpCode, RequestHeader};
+
+/// The requests that a worker has sampled since the latest report.
+#[derive(Debug, Default)]
+pub(crate) struct Samples {
+    pub(super) paths: Sketch,
+    taken: u32,
+    /// The state of a linear congruential generator. Sampling at fixed distances would miss some
+    /// requests of a client that repeats a pattern.
+    random: u64,
+}
+
+impl Samples {
+    /// Samples a batch of complete frames, with their length prefixes.
+    #[cold]
+    pub(crate) fn take(&mut self, frames: &[u8], tree: &Tree) {
+        let mut frames = Reader::with_length_max(frames, frames.len());
+        while let Ok(Some(frame)) = frames.buffer() {
+            let weight = 1_u64 << (self.taken / SAMPLES_PER_STEP).min(31);
+            self.random = self.random.wrapping_mul(MULTIPLIER).wrapping_add(1);
+            if (self.random >> 32) & (weight - 1) != 0 {
+                continue;
+            }
+            let Some((op, path)) = operation(frame) else { continue };
+            self.taken += 1;
+            let bytes = (frame.len() + reply_size(op, path, tree)) as u64 * weight;
+            let used = TopRow { requests: weight, bytes, ..TopRow::default() };
+            subtrees(path).for_each(|subtree| self.paths.add(subtree, &used));
+        }
+    }
+}
+
+/// The operation and path of a request. A multi counts as its first operation.
+fn operation(frame: &[u8]) -> Option<(OpCode, &str)> {
+    let mut reader = Reader::with_length_max(frame, frame.len());
+    let mut op = OpCode::from_number(RequestHeader::decode(&mut reader).ok()?.op)?;
+    if matches!(op, OpCode::Multi | OpCode::MultiRead) {
+        let (header, rest) = reader.rest().split_at_checked(MULTI_HEADER_SIZE)?;
+        op = OpCode::from_number(i32::from_be_bytes(*header.first_chunk()?))?;
+        reader = Reader::with_length_max(rest, rest.len());
+    }
+    // Only these are decoded, because other requests may begin with credentials.
+    let path = WITH_PATH.contains(&op).then(|| reader.buffer().ok())???;
+    let path = str::from_utf8(path).ok()?;
+    (path.starts_with('/') && !path.contains(char::is_control)).then_some((op, path))
+}
+
+/// Estimates the size of a reply, which may not have been written yet.
+fn reply_size(op: OpCode, path: &str, tree: &Tree) -> usize {
+    let content = tree.find(path).map_or(0, |node| {
+        if op == OpCode::GetData {
+            tree.data(node).map_or(0, <[u8]>::len)
+        } else if matches!(op, OpCode::GetChildren | OpCode::GetChildren2) {
+            tree.children(node).next().map_or(0, |name| (4 + name.len()) * tree.num_children(node))
+        } else {
+            0
+        }
+    });
+    wire::REPLY_HEADER_SIZE + content
+}
+
+/// The operations whose body begins with a path.
+const WITH_PATH: [OpCode; 19] = [
+    OpCode::AddWatch,
+    OpCode::Check,
+    OpCode::CheckWatches,
+    OpCode::Create,
+    OpCode::Create2,
+    OpCode::CreateContainer,
+    OpCode::CreateTtl,
+    OpCode::Delete,
+    OpCode::Exists,
+    OpCode::GetAcl,
+    OpCode::GetAllChildrenNumber,
+    OpCode::GetChildren,
+    OpCode::GetChildren2,
+    OpCode::GetData,
+    OpCode::GetEphemerals,
+    OpCode::RemoveWatches,
+    OpCode::SetAcl,
+    OpCode::SetData,
+    OpCode::Sync,
+];
+/// The operation, the end marker and the error code.
+const MULTI_HEADER_SIZE: usize = 9;
+const SAMPLES_PER_STEP: u32 = 256;
+/// Knuth's multiplier for MMIX.
+const MULTIPLIER: u64 = 6_364_136_223_846_793_005;
+
+#[cfg(test)]
+mod tests {
+    use super::Samples;
+    use crate::tests::client::get;
+    use jute::Encode;
+    use tree::Tree;
+    use wire::{OpCode, OwnerRules, RequestHeader};
+
+    #[test]
+    fn few_samples_estimate_a_repeating_pattern() {
+        let owners = OwnerRules { extended_types: true, emulate_353_ttl: false };
+        let tree = Tree::new(tree::Config { digest: false, owners });
+        let mut frames = Vec::new();
+        for path in ["/a", "/a", "/a", "/b"] {
+            let mut frame = Vec::new();
+            RequestHeader { xid: 1, op: OpCode::GetData.number() }.encode(&mut frame);
+            get(path, false).encode(&mut frame);
+            jute::put_buffer(&mut frames, Some(&frame));
+        }
+        let mut samples = Samples::default();
+        (0..25_000).for_each(|_| samples.take(&frames, &tree));
+        assert!(samples.taken < 2_500);
+        let rows = samples.paths.into_rates(1_000);
+        for (row, expected) in rows.iter().zip([100_000, 75_000, 25_000]) {
+            assert!(row.requests.abs_diff(expected) < expected / 5, "{rows:?}");
+        }
+    }
+}

@@ -1,0 +1,91 @@
+//! Formats reports for a terminal. Names are the last column, so that a long name shifts nothing.
+
+use super::view::Report;
+use four_letter_words::{RateLimit, Top, TopRow, printable};
+
+pub(super) fn screen(reports: &[Report], top: &Top) -> String {
+    let reporting = reports.iter().filter(|(_, report)| report.is_ok()).count();
+    let mut text = format!("{reporting} of {} members report\n", reports.len());
+    text += &failures(reports);
+    if top.is_scanning {
+        text += "The tree is still being scanned, so stored bytes and paths are incomplete.\n";
+    }
+    let tables = [
+        ("SESSION", &top.sessions),
+        ("ADDRESS", &top.addresses),
+        ("IDENTITY", &top.identities),
+        ("PATH (with all znodes below it)", &top.paths),
+    ];
+    for (title, rows) in tables.into_iter().filter(|(_, rows)| !rows.is_empty()) {
+        text += "\n";
+        text += &line(&["REQUESTS/S", "BYTES/S", "WATCHES", "EPHEMERALS", "STORED"], title);
+        text.extend(rows.iter().map(usage));
+    }
+    if !top.rate_limits.is_empty() {
+        text += "\n";
+        text += &rate_limits(&top.rate_limits);
+    }
+    text
+}
+
+/// One line for each member without a report.
+pub(super) fn failures(reports: &[Report]) -> String {
+    let failure = |(member, report): &Report| {
+        Some(format!("{member}: {}\n", printable(report.as_ref().err()?)))
+    };
+    reports.iter().filter_map(failure).collect()
+}
+
+pub(super) fn rate_limits(limits: &[RateLimit]) -> String {
+    let row = |limit: &RateLimit| {
+        let name = format!("{} on {}", limit.client, limit.member.as_deref().unwrap_or_default());
+        line(&[&limit.requests_per_second.to_string(), &limit.delayed.to_string()], &name)
+    };
+    line(&["LIMIT/S", "DELAYED"], "CLIENT") + &String::from_iter(limits.iter().map(row))
+}
+
+fn usage(row: &TopRow) -> String {
+    let name = match (&row.address, &row.member) {
+        (Some(address), Some(member)) => format!("{} from {address} on {member}", row.name),
+        (None, _) | (_, None) => row.name.clone(),
+    };
+    let [requests, watches, ephemerals] =
+        [row.requests, row.watches, row.ephemerals].map(|count| count.to_string());
+    line(&[&requests, &size(row.bytes), &watches, &ephemerals, &size(row.stored_bytes)], &name)
+}
+
+fn line(numbers: &[&str], name: &str) -> String {
+    let numbers = Vec::from_iter(numbers.iter().map(|number| format!("{number:>10}")));
+    format!("{}  {}\n", numbers.join(" "), printable(name))
+}
+
+fn size(bytes: u64) -> String {
+    let power = (bytes.max(1).ilog2() / 10).min(3);
+    let tenths = (u128::from(bytes) * 10) >> (10 * power);
+    match ["B", "KiB", "MiB", "GiB"][power as usize] {
+        "B" => format!("{bytes} B"),
+        unit => format!("{}.{} {unit}", tenths / 10, tenths % 10),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::screen;
+    use expect_test::expect;
+    use four_letter_words::{Top, TopRow};
+
+    #[test]
+    fn a_screen_names_failed_members_and_escapes_names() {
+        let row = TopRow { name: "/a\x1b[2J".to_owned(), bytes: 1_536, ..TopRow::default() };
+        let top = Top { paths: vec![row], ..Top::default() };
+        let reports = [("a".to_owned(), Ok(top.clone())), ("b".to_owned(), Err("down".to_owned()))];
+        expect![[r"
+            1 of 2 members report
+            b: down
+
+            REQUESTS/S    BYTES/S    WATCHES EPHEMERALS     STORED  PATH (with all znodes below it)
+                     0    1.5 KiB          0          0        0 B  /a\u{1b}[2J
+        "]]
+        .assert_eq(&screen(&reports, &top));
+    }
+}
