@@ -154,7 +154,7 @@ fn full(commit: u64) -> Result<Vec<Step>> {
     steps.push(
         step("new-properties", format!("PROPTEST_RNG_SEED={commit} {properties}")).on(Binary::Test),
     );
-    steps.extend(release().map(|step| step.on(Binary::Release)));
+    steps.extend(release().chain(faulty_clients()).map(|step| step.on(Binary::Release)));
     // Building one test of the `quorate` package also builds its binary. Only the crates that the
     // `kerberos` feature affects are recompiled.
     let kerberos = format!(
@@ -195,6 +195,13 @@ fn release() -> impl Iterator<Item = Step> {
         step("bench", format!("interop/bench/check --only {loads} {}", serve(""))),
     ]
     .into_iter()
+}
+
+fn faulty_clients() -> impl Iterator<Item = Step> {
+    ["standalone", "zab", "raft", "paxos", "totem"].into_iter().map(|engine| {
+        let line = format!("interop/faulty-clients/check \"$QUORATE_BIN\" --engine {engine}");
+        step(format!("faulty-clients-{engine}"), line)
+    })
 }
 
 /// A simulator and the seeds that it must pass.
