@@ -33,6 +33,9 @@ fn json(arguments: &[&str]) -> Result<Value> {
 impl Fixture {
     fn start(kinds: &[Kind]) -> Result<Fixture> {
         let lines = [
+            "tickTime=500",
+            "initLimit=20",
+            "syncLimit=10",
             "4lw.commands.whitelist=*",
             "localSessionsEnabled=true",
             "localSessionsUpgradingEnabled=true",

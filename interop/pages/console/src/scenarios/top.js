@@ -36,7 +36,6 @@ export async function top(fixture, visit) {
   await operator.enterLogin("Digest", ALICE);
   await operator.confirm("Log in");
   await operator.seesRow("Subtrees", { Path: "/secrets/plan", Stored: "98 KiB" });
-  await operator.page.screenshot({ path: "/tmp/top_shot.png", fullPage: true });
 
   const other = await visit((await startConsole(fixture, `--server=${silent.hosts}`)).url);
   await other.open("top");
