@@ -189,6 +189,13 @@ impl Builder {
         self.with(|config| config.frame_size_max_bytes = bytes)
     }
 
+    /// The maximum size of responses alone, in bytes; call it after [`Builder::frame_size_max`]. A
+    /// response can be larger than any request: it adds a stat to the data, or lists many children.
+    pub fn response_size_max(mut self, bytes: usize) -> Self {
+        self.reply_size_max_bytes = bytes;
+        self
+    }
+
     /// Treats the session as expired if no server responds for this long. By default, the client
     /// waits until a server reports the expiry. Use at least the session timeout, or the client
     /// abandons sessions that are still alive.

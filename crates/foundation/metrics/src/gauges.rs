@@ -72,6 +72,10 @@ gauges! {
         client_cert_expiry_timestamp_seconds: Option<i64>,
         /// When the certificate for quorum connections expires; `None` without TLS.
         quorum_cert_expiry_timestamp_seconds: Option<i64>,
+        /// The estimated memory of the tree; `None` if the host has no limit for it.
+        tree_bytes: Option<i64>,
+        /// The limit for `tree_bytes`.
+        max_tree_bytes: Option<i64>,
         /// Observers that sync from this follower; `None` if it accepts no observers.
         synced_observers: Option<i64>,
         /// The leader's gauges; `None` on other servers.
@@ -169,6 +173,8 @@ impl Gauges {
             ("differing_settings_count", self.differing_settings_count),
             ("client_cert_expiry_timestamp_seconds", self.client_cert_expiry_timestamp_seconds),
             ("quorum_cert_expiry_timestamp_seconds", self.quorum_cert_expiry_timestamp_seconds),
+            ("tree_bytes", self.tree_bytes),
+            ("max_tree_bytes", self.max_tree_bytes),
             ("synced_observers", self.synced_observers),
         ] {
             if let Some(value) = value {
@@ -246,6 +252,12 @@ pub(crate) const OTHER_GAUGES: &[Declared] = &[
     gauge("last_client_response_size", "traffic", "Bytes of the last reply."),
     gauge("min_client_response_size", "traffic", "Bytes of the smallest reply."),
     gauge("max_client_response_size", "traffic", "Bytes of the largest reply."),
+    gauge("tree_bytes", "state", "Estimated memory of all znodes, ACLs and sessions."),
+    gauge(
+        "max_tree_bytes",
+        "state",
+        "The tree_bytes at which writes that grow the tree are refused.",
+    ),
     gauge("alarm_memory", "alarms", "1 while the tree is near its share of the memory budget."),
     gauge("alarm_disk_space", "alarms", "1 while the disk is nearly full."),
     gauge("alarm_disk_failure", "alarms", "1 while the server cannot write to its disk."),

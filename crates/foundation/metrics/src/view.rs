@@ -202,6 +202,8 @@ mod tests {
     #[test]
     fn every_declared_name_is_shown() {
         let gauges = Gauges {
+            tree_bytes: Some(0),
+            max_tree_bytes: Some(0),
             quorum_size: Some(3),
             leader: Some(LeaderGauges::default()),
             ring: Some(RingGauges::default()),

@@ -1,9 +1,10 @@
-//! Events about a member's status in its ensemble, and about differences between the members'
-//! configuration files.
+//! Events about a member's status in its ensemble, about differences between the members'
+//! configuration files, and about clients that reach a limit.
 
 use crate::Level;
-use base::{NodeId, Zxid};
+use base::{NodeId, SessionId, Zxid};
 use std::fmt;
+use std::net::IpAddr;
 
 /// Something that an operator should know about a member or its configuration.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -48,6 +49,17 @@ pub enum Notice {
         /// What the membership change is waiting for.
         reason: String,
     },
+    /// The member has refused a client's write because it exceeds a limit.
+    WriteRefused {
+        /// The client's session.
+        session: SessionId,
+        /// The client's address, if the request carries it.
+        address: Option<IpAddr>,
+        /// The configuration key of the limit.
+        limit: &'static str,
+        /// The value of the limit.
+        max: u64,
+    },
 }
 
 impl Notice {
@@ -57,7 +69,8 @@ impl Notice {
             Notice::Diverged { .. } => Level::Error,
             Notice::VoteSuspended { .. }
             | Notice::SettingDiffers { .. }
-            | Notice::MembersDiffer { .. } => Level::Warn,
+            | Notice::MembersDiffer { .. }
+            | Notice::WriteRefused { .. } => Level::Warn,
         }
     }
 
@@ -75,6 +88,7 @@ impl Notice {
             }
             Notice::SettingDiffers { .. } => "a setting differs between members",
             Notice::MembersDiffer { .. } => "the server lines are not in effect yet",
+            Notice::WriteRefused { .. } => "a write exceeds a limit",
         }
     }
 
@@ -89,6 +103,9 @@ impl Notice {
             }
             Notice::MembersDiffer { in_force, file, reason } => {
                 write!(f, " in_force={in_force:?} file={file:?} reason={reason:?}")
+            }
+            Notice::WriteRefused { session, limit, max, .. } => {
+                write!(f, " session={session} limit={limit} max={max}")
             }
         }
     }

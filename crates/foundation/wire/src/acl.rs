@@ -164,6 +164,12 @@ impl<'a> Acls<'a> {
         self.count == 0
     }
 
+    /// The size in bytes of the encoded ACL, with its count.
+    #[must_use]
+    pub fn encoded_size(&self) -> usize {
+        4 + self.bytes.len()
+    }
+
     /// The entries.
     pub fn iter(&self) -> impl Iterator<Item = AclRef<'a>> + use<'a> {
         let mut reader = Reader::new(self.bytes);

@@ -62,22 +62,75 @@ impl Config {
     /// # Errors
     /// [`InvalidAcl`], which rejects the whole ACL.
     pub fn fix_up<'a>(&self, acl: Option<Acls<'a>>, ids: &[Id]) -> Result<Fixed<'a>, InvalidAcl> {
+        self.fix_up_within(acl, ids, &mut { usize::MAX })
+    }
+
+    /// Like [`Config::fix_up`], but subtracts the encoded size of the result from `room`.
+    ///
+    /// # Errors
+    /// Also [`InvalidAcl::Refused`] if the result would be larger than `room`. It is not built then.
+    #[inline]
+    pub fn fix_up_within<'a>(
+        &self,
+        acl: Option<Acls<'a>>,
+        ids: &[Id],
+        room: &mut usize,
+    ) -> Result<Fixed<'a>, InvalidAcl> {
         let Some(acls) = acl.filter(|acls| !acls.is_empty()) else {
             return Err(InvalidAcl::Refused);
         };
         if acls == Acls::OPEN {
             return Ok(Fixed::Unchanged(acls));
         }
-        self.fix_up_entries(acls, ids)
+        self.fix_up_entries(acls, ids, room)
     }
 
-    fn fix_up_entries<'a>(&self, acls: Acls<'a>, ids: &[Id]) -> Result<Fixed<'a>, InvalidAcl> {
+    /// The size of the ACL that [`Config::fix_up`] would return. The time does not depend on that
+    /// size.
+    ///
+    /// # Errors
+    /// [`InvalidAcl`], if an entry is invalid.
+    pub fn measure_acl(&self, acls: Acls<'_>, ids: &[Id]) -> Result<AclSize, InvalidAcl> {
+        Ok(self.distinct_entries(acls, ids)?.1)
+    }
+
+    fn fix_up_entries<'a>(
+        &self,
+        acls: Acls<'a>,
+        ids: &[Id],
+        room: &mut usize,
+    ) -> Result<Fixed<'a>, InvalidAcl> {
+        let (entries, size) = self.distinct_entries(acls, ids)?;
+        *room = room.checked_sub(size.bytes).ok_or(InvalidAcl::Refused)?;
+        if entries.len() == acls.len() && entries.iter().all(|(_, scheme, _)| scheme != "auth") {
+            return Ok(Fixed::Unchanged(acls));
+        }
+        let own: Vec<&Id> = self.authenticated(ids).collect();
+        let mut fixed = Vec::with_capacity(size.entries);
+        for (perms, scheme, id) in entries {
+            if scheme == "auth" {
+                fixed.extend(own.iter().map(|&id| Acl { perms, id: id.clone() }));
+            } else {
+                fixed.push(Acl { perms, id: Id::new(scheme, id) });
+            }
+        }
+        Ok(Fixed::Owned(fixed))
+    }
+
+    /// Validates the entries, and returns them without duplicates, and their size once `auth` is
+    /// replaced.
+    fn distinct_entries<'a>(
+        &self,
+        acls: Acls<'a>,
+        ids: &[Id],
+    ) -> Result<(Vec<Entry<'a>>, AclSize), InvalidAcl> {
         // Use a set to find duplicates: the client controls the length of the list, so a linear
         // search could be slow.
-        let mut seen: BTreeSet<(i32, Cow<'a, str>, Cow<'a, str>)> = BTreeSet::new();
-        let mut fixed = Vec::with_capacity(acls.len());
-        let mut is_changed = false;
+        let mut seen: BTreeSet<Entry<'a>> = BTreeSet::new();
+        let (mut entries, mut size) = (Vec::new(), AclSize { entries: 0, bytes: 4 });
         let is_restored = ids.iter().any(|id| id.scheme == RESTORER);
+        let mut of_auth = AclSize { entries: 0, bytes: 0 };
+        self.authenticated(ids).for_each(|id| of_auth.add_entry(&id.scheme, &id.id));
         for acl in acls.iter() {
             let Some(scheme) = acl.scheme else { return Err(InvalidAcl::Refused) };
             if acl.id.is_none() && (scheme == "world" || self.knows(&scheme)) {
@@ -86,27 +139,43 @@ impl Config {
             // kazoo sends an empty id as null, and `auth` ignores the id.
             let id = acl.id.unwrap_or_default();
             if !seen.insert((acl.perms, scheme.clone(), id.clone())) {
-                is_changed = true;
-            } else if scheme == "auth" {
-                is_changed = true;
-                self.expand_auth(acl.perms, ids, &mut fixed)?;
-            } else if is_restored || self.is_valid(&scheme, &id) {
-                fixed.push(Acl { perms: acl.perms, id: Id::new(scheme, id) });
+                continue;
+            }
+            if scheme == "auth" && of_auth.entries > 0 {
+                size.entries += of_auth.entries;
+                size.bytes += of_auth.bytes;
+            } else if scheme != "auth" && (is_restored || self.is_valid(&scheme, &id)) {
+                size.add_entry(&scheme, &id);
             } else {
                 return Err(InvalidAcl::Refused);
             }
+            entries.push((acl.perms, scheme, id));
         }
-        Ok(if is_changed { Fixed::Owned(fixed) } else { Fixed::Unchanged(acls) })
+        Ok((entries, size))
     }
 
-    fn expand_auth(&self, perms: i32, ids: &[Id], out: &mut Vec<Acl>) -> Result<(), InvalidAcl> {
-        let before = out.len();
-        out.extend(
-            ids.iter()
-                .filter(|id| self.is_authenticated(&id.scheme))
-                .map(|id| Acl { perms, id: id.clone() }),
-        );
-        if out.len() == before { Err(InvalidAcl::Refused) } else { Ok(()) }
+    /// The identities that replace an `auth` entry.
+    fn authenticated<'a>(&self, ids: &'a [Id]) -> impl Iterator<Item = &'a Id> {
+        ids.iter().filter(|id| self.is_authenticated(&id.scheme))
+    }
+}
+
+/// The permissions, the scheme and the id of an ACL entry.
+type Entry<'a> = (i32, Cow<'a, str>, Cow<'a, str>);
+
+/// The size of an ACL.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AclSize {
+    /// The number of entries.
+    pub entries: usize,
+    /// The encoded size.
+    pub bytes: usize,
+}
+
+impl AclSize {
+    fn add_entry(&mut self, scheme: &str, id: &str) {
+        self.entries += 1;
+        self.bytes += 12 + scheme.len() + id.len();
     }
 }
 
@@ -128,7 +197,12 @@ mod tests {
         Writer::new(&mut bytes).vector(list);
         let acls = Acls::decode(&mut Reader::new(&bytes)).unwrap();
         let fixed = config.fix_up(acls, ids).ok()?;
-        Some((matches!(fixed, Fixed::Owned(_)), fixed.into_vec()))
+        let (is_changed, entries) = (matches!(fixed, Fixed::Owned(_)), fixed.into_vec());
+        let mut encoded = Vec::new();
+        Writer::new(&mut encoded).vector(&entries);
+        let size = super::AclSize { entries: entries.len(), bytes: encoded.len() };
+        assert_eq!(config.measure_acl(acls.unwrap(), ids), Ok(size));
+        Some((is_changed, entries))
     }
 
     #[test]

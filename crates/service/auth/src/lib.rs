@@ -19,4 +19,4 @@ mod subject;
 
 pub use config::{Config, Sasl, UnknownScheme, Unproved, X509, mask};
 pub use digest::{DigestAlg, digest_id};
-pub use fix_up::{Fixed, InvalidAcl, RESTORER};
+pub use fix_up::{AclSize, Fixed, InvalidAcl, RESTORER};

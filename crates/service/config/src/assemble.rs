@@ -212,6 +212,13 @@ fn limits(settings: &Settings) -> Limits {
     let extra = extra.map_or(frame_size_max_bytes, |extra| u32::try_from(extra).unwrap_or(0));
     Limits {
         memory_budget_bytes: settings.size_if_set("quorate.memoryBudget"),
+        writes: crate::model::WriteLimits {
+            tree_bytes: settings.size_if_set("quorate.maxTreeBytes"),
+            acl_bytes: settings.int("quorate.maxAclBytes").unsigned_abs(),
+            session_ephemeral_bytes: settings.size_if_set("quorate.maxEphemeralBytesPerSession"),
+            ephemeral_bytes: settings.size_if_set("quorate.maxEphemeralBytes"),
+            extra_work_bytes: settings.size_if_set("quorate.maxExtraWorkBytes"),
+        },
         connections_per_address: settings.count_unless_off("maxClientCnxns"),
         connections: settings.count_unless_off("maxCnxns"),
         sessionless_timeout: settings.millis("nio.sessionlessCnxnTimeout"),

@@ -42,7 +42,7 @@ pub use model::{
     DigestAlgorithm, Encryption, Engine, Ensemble, Features, Files, FurtherSchemes, HttpAccess,
     Kerberos, Limits, Listen, Logins, MemberGuests, MemberLogins, MetricsPort, OwnLogin,
     RequestThrottle, Secret, Sessions, SnapshotCompression, Speaks, Storage, Times, Tls, Udp,
-    Users, Web, Words,
+    Users, Web, Words, WriteLimits,
 };
 pub use sources::{Loaded, Sources};
 pub use start_script::{Launcher, START_SCRIPTS, Script, Variable, client_flags, variable_after};

@@ -183,6 +183,8 @@ pub struct Limits {
     /// The memory that the server may use (`quorate.memoryBudget`). With `None`, the server derives
     /// it from the system's limits.
     pub memory_budget_bytes: Option<u64>,
+    /// The limits on what clients store in the tree.
+    pub writes: WriteLimits,
     /// The maximum number of connections from one IP address (`maxClientCnxns`). Clients behind the
     /// same proxy or NAT share an address.
     pub connections_per_address: Option<u32>,
@@ -214,6 +216,22 @@ pub struct Limits {
     pub requests: RequestThrottle,
     /// The rate limit for new sessions.
     pub connection_throttle: ConnectionThrottle,
+}
+
+/// The limits on what clients store in the tree, in bytes. The server derives those that are `None`
+/// from its memory budget.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WriteLimits {
+    /// The memory of the tree (`quorate.maxTreeBytes`).
+    pub tree_bytes: Option<u64>,
+    /// One encoded ACL (`quorate.maxAclBytes`).
+    pub acl_bytes: u64,
+    /// The ephemeral znodes of one session (`quorate.maxEphemeralBytesPerSession`).
+    pub session_ephemeral_bytes: Option<u64>,
+    /// The ephemeral znodes of all sessions (`quorate.maxEphemeralBytes`).
+    pub ephemeral_bytes: Option<u64>,
+    /// The work of writes in flight beyond their own size (`quorate.maxExtraWorkBytes`).
+    pub extra_work_bytes: Option<u64>,
 }
 
 /// Backpressure for when the whole server has too many requests in flight.

@@ -19,6 +19,7 @@ mod active;
 mod apply;
 mod batch;
 mod divergence;
+mod expiry_slice;
 mod in_force;
 mod inflight;
 mod locals;
@@ -44,11 +45,12 @@ pub use messages::Message;
 pub use outgoing::{Outgoing, Refused};
 pub use replay::replay;
 
+use crate::admission::{Admission, FailedOp};
 use crate::ages::Ages;
 use crate::audit::Trail;
 use crate::session::{Expiry, SessionIds};
 use crate::submission::Submissions;
-use crate::{Access, AskMembers, Clients, Config, LocalSessions};
+use crate::{Access, AskMembers, Clients, Config, LocalSessions, WriteLimits};
 use active::Active;
 use base::{ConnectionId, SessionId, Time, WallTime, Zxid};
 use bytes::Bytes;
@@ -61,7 +63,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use trace::Event;
 use tree::Tree;
-use wire::OpCode;
+use wire::{ErrorCode, OpCode};
 
 /// The service of one member.
 #[derive(Debug)]
@@ -112,6 +114,7 @@ impl Serving {
 #[derive(Debug)]
 struct Service {
     config: Arc<Config>,
+    write_limits: WriteLimits,
     /// The settings under which requests are executed, if the engine orders requests instead of
     /// transactions.
     in_force: InForce,
@@ -180,6 +183,12 @@ enum Ready {
         origin: ReplyTarget,
         err: i32,
     },
+    /// Like `Answer`, for a multi that exceeds a limit.
+    FailedMulti {
+        origin: ReplyTarget,
+        error: ErrorCode,
+        failed: FailedOp,
+    },
     /// A client's `sync` request has completed. `body` is the body of the request.
     Synced {
         origin: ReplyTarget,
@@ -192,6 +201,7 @@ impl Keeper {
     #[must_use]
     pub fn new(config: Arc<Config>, wall: WallTime) -> Keeper {
         let service = Service {
+            write_limits: WriteLimits::of(&config),
             in_force: InForce::new(&config),
             ages: (!config.alone).then(Ages::default),
             sessions: Expiry::new(config.tick),
@@ -212,6 +222,17 @@ impl Keeper {
     #[must_use]
     pub fn config(&self) -> &Arc<Config> {
         &self.service.config
+    }
+
+    /// Sets the limits on the writes that this member proposes; by default [`WriteLimits::of`] its
+    /// settings. Members may have different limits. Call this before the first write.
+    pub fn set_write_limits(&mut self, limits: WriteLimits) {
+        self.service.write_limits = limits;
+        if let Serving::Primary(primary) = &mut self.role {
+            primary.admission = Admission::new(limits);
+        } else if let Serving::Active(active) = &mut self.role {
+            active.admission = Admission::new(limits);
+        }
     }
 
     /// The global sessions, which all members know, by deadline.
@@ -260,7 +281,7 @@ impl Keeper {
     pub fn become_primary(&mut self, tree: &Tree, last: Zxid, now: Time) {
         self.leave();
         self.service.track_all(tree, now);
-        self.role = Serving::Primary(Box::new(Primary::new(&self.service.config, last, now)));
+        self.role = Serving::Primary(Box::new(Primary::new(&self.service, last, now)));
     }
 
     /// Makes this member a replica, which forwards writes to the primary. The tree must contain
@@ -282,8 +303,7 @@ impl Keeper {
         }
         self.leave();
         self.service.track_all(tree, now);
-        self.role =
-            Serving::Active(Box::new(Active::new(&self.service.config, tree.last_zxid(), now)));
+        self.role = Serving::Active(Box::new(Active::new(&self.service, tree.last_zxid(), now)));
     }
 
     /// Reports that the engine has dropped this active member's undelivered proposals. The caller
@@ -435,7 +455,7 @@ impl Keeper {
         let locals = self.service.locals.deadline();
         match &self.role {
             Serving::Primary(primary) => {
-                let globals = self.service.sessions.deadline();
+                let globals = self.service.sessions.deadline().filter(|_| primary.may_expire());
                 locals.into_iter().chain(globals).chain([primary.reaper.deadline()]).min()
             }
             Serving::Active(active) => {

@@ -14,9 +14,11 @@
 //! - A watch event is sent before any reply that reflects the change that triggered the event.
 //! - A write is not acknowledged before the engine has delivered it.
 //! - A failed request leaves no pending change behind.
+//! - No proposed transaction is larger than its readers accept ([`WriteLimits`]).
 //! - A member closes its client connections when it changes its role. The exception is a standalone
 //!   server whose disk has failed, which keeps serving reads.
 
+mod admission;
 mod ages;
 mod audit;
 mod clients;
@@ -37,6 +39,7 @@ mod watches;
 #[cfg(test)]
 mod tests;
 
+pub use admission::WriteLimits;
 pub use broadcast::Proposal;
 pub use clients::{Clients, NoClients};
 pub use config::{Config, LocalSessions, ReaperConfig};

@@ -48,7 +48,9 @@ impl Reaper {
                 Some(ages) => tree.reapable_by(rules, |at, ms| ages.is_older(at, ms, (now, wall))),
                 None => tree.reapable(wall, rules),
             });
-            self.next_look = now + self.config.interval;
+            let is_complete = self.candidates.len() < tree::REAPABLE_MAX;
+            let rest = if is_complete { self.config.interval } else { RESCAN_AFTER };
+            self.next_look = now + rest.min(self.config.interval);
             self.next_deletion = now;
         }
         let mut due = Vec::new();
@@ -66,3 +68,6 @@ impl Reaper {
         MINUTE / self.config.per_minute_max.max(1)
     }
 }
+
+/// The earliest next scan after one that could not return all candidates.
+const RESCAN_AFTER: Duration = Duration::from_secs(1);

@@ -1,6 +1,7 @@
 //! Tests of the keeper together with its connections and a tree. Each test delivers the proposals
 //! manually.
 
+mod admission;
 mod audit;
 mod ensemble;
 mod harness;

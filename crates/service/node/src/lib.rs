@@ -19,6 +19,7 @@
 //! - A member never applies a transaction before it is durable.
 //! - At every point of a [`migration`], exactly one of the old data and the migrated data is valid.
 
+mod backlog;
 mod checkpoint;
 mod contract;
 mod engines;

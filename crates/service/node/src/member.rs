@@ -8,13 +8,16 @@
 //! depends on is durable.
 
 mod gates;
+mod limits;
 mod perform;
 mod settings;
 mod show;
 #[cfg(test)]
 mod tests;
+mod transactions;
 mod transfer;
 
+use crate::backlog::LogBacklog;
 use crate::checkpoint::{Checkpoint, CheckpointConfig, Snapshots};
 use crate::contract::{Input, Output};
 use crate::engines::{Beginning, EngineConfig, MemberEngine};
@@ -75,6 +78,7 @@ pub struct Member<S> {
     /// Whether the engine orders transactions or requests.
     order: Order,
     checkpoint: Checkpoint,
+    backlog: LogBacklog,
     gated: VecDeque<Gated>,
     /// See [`Member::defer_applying`].
     defers: bool,
@@ -129,6 +133,7 @@ impl<S: Shared> Member<S> {
         let Start { replayed, accepted_epoch, current_epoch, recent, is_lost, log } = start;
         let keeper = Keeper::new(Arc::clone(&config.keeper), wall);
         let logged = settings::last_logged(&log);
+        let backlog = limits::backlog_of(&log);
         let mut engine_out = Vec::new();
         let engine = shared.read(|tree| {
             config.engine.start(Beginning {
@@ -155,6 +160,7 @@ impl<S: Shared> Member<S> {
             engine,
             order,
             checkpoint: Checkpoint::new(config.checkpoint, rng),
+            backlog,
             gated: VecDeque::new(),
             defers: false,
             sends: Sends::default(),
@@ -426,20 +432,6 @@ impl<S: Shared> Member<S> {
         } else if let Output::Slot { slot, .. } = output {
             self.engine.each_item(slot, &mut take);
         }
-    }
-}
-
-/// Methods for hosts that need the resulting transactions when the engine orders requests.
-impl<S: Shared> Member<S> {
-    /// From now on, keeps the transactions that requests produce, until
-    /// [`Member::take_transactions`] takes them.
-    pub fn keep_transactions(&mut self) {
-        self.keeper.keep_transactions();
-    }
-
-    /// The transactions applied since the last call, in order.
-    pub fn take_transactions(&mut self) -> Vec<(Zxid, Item)> {
-        self.keeper.take_transactions()
     }
 }
 

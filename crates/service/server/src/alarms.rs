@@ -84,10 +84,21 @@ pub(crate) fn start(service: &Arc<Service>) -> io::Result<Periodic> {
 }
 
 /// The message of [`Alarm::Memory`], if it must be raised.
-fn memory(_service: &Service) -> Option<String> {
-    None
+fn memory(service: &Service) -> Option<String> {
+    let (used, max) = (service.hub.tree().memory(), service.settings.write_limits().tree_bytes);
+    let state = match used {
+        _ if used >= max => "writes that grow it are refused",
+        _ if used >= max / 100 * MEMORY_ALARM_PERCENT => "writes that grow it will soon be refused",
+        _ => return None,
+    };
+    Some(format!(
+        "the tree uses {used} of {max} bytes (quorate.maxTreeBytes), and {state}: delete znodes, \
+         or give all servers more memory; `quorate top` shows where the data is"
+    ))
 }
 
+/// The share of its limit at which the tree raises the alarm.
+const MEMORY_ALARM_PERCENT: usize = 90;
 /// How often the alarms are evaluated.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(1);
 

@@ -36,6 +36,7 @@ use crate::failure::Failure;
 use crate::hub::{Hub, SharedHub};
 use crate::inbox::{Inbox, Waiting};
 use crate::ledger::Ledger;
+use crate::limit_log::LimitReached;
 use crate::peers::{LinkEvent, Peers};
 use crate::published::Published;
 use crate::reads::Read;
@@ -429,6 +430,9 @@ impl Driver {
     }
 
     fn happened(&mut self, event: &Event) {
+        if let Some(reached) = LimitReached::of(event) {
+            return self.published.limit_log.log(reached);
+        }
         if matches!(event, Event::SessionExpired { .. }) {
             self.count(|counters| counters.stale_sessions_expired += 1);
         }

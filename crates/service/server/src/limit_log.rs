@@ -9,6 +9,7 @@ use base::SessionId;
 use sorted::SortedMap;
 use std::net::IpAddr;
 use std::sync::Mutex;
+use trace::{Ensemble, Event, Notice};
 
 /// A request or connection that the server has refused or closed because of a limit.
 #[derive(Clone, Copy, Debug)]
@@ -22,6 +23,15 @@ pub(crate) struct LimitReached {
     /// [`SessionId::NONE`] if the client has no session yet.
     pub(crate) session: SessionId,
     pub(crate) address: Option<IpAddr>,
+}
+
+impl LimitReached {
+    /// The refusal that an event of the member reports, if any.
+    pub(crate) fn of(event: &Event) -> Option<LimitReached> {
+        let Event::Ensemble(Ensemble::Notice(notice)) = event else { return None };
+        let Notice::WriteRefused { session, address, limit, max } = *notice else { return None };
+        Some(LimitReached { limit, max, action: "refused a write", session, address })
+    }
 }
 
 /// The log of reached limits.

@@ -87,8 +87,8 @@ pub(crate) fn restore(
         if is_busy { RestoreError::Busy } else { error.into() }
     })?;
     let (file, compression) = receive(source, &folder)?;
+    memory::check(&file, compression, settings.write_limits().tree_bytes)?;
     let zxid = if settings.config.ensemble.is_some() {
-        memory::check(&file, compression)?;
         let tree = read(settings, &folder, &file)?;
         fs::remove_file(&file)?; // the file may be large, and the restore slow
         bring(service, &tree, remote)?

@@ -355,6 +355,8 @@ where
         rng.fork(),
         &mut outputs,
     )?;
+    member.set_write_limits(settings.write_limits());
+    member.limit_log(settings.startup_log_bytes().map_or(u64::MAX, |bytes| bytes as u64));
     engine::set_file(&mut member, &settings, clock.now(), &mut outputs);
     let journal = DiskLedger::start(disk.clone(), recovered::journal(disk, &settings, slots))
         .map_err(StartError::System)?;

@@ -1,5 +1,6 @@
 //! Derives the configuration of each component from the server's configuration.
 
+mod budget;
 mod certificates;
 pub(crate) mod udp;
 
@@ -80,9 +81,9 @@ impl Settings {
 
     pub(crate) fn recovery(&self) -> RecoveryOptions {
         let storage = &self.config.storage;
-        let limits = &self.config.limits;
-        let record_size_max = bytes(limits.frame_size_max_bytes)
-            .saturating_add(bytes(limits.record_size_extra_bytes));
+        // ZooKeeper and earlier releases can log records that exceed `jute.maxbuffer`. Such a record
+        // may be committed, so the server must read it.
+        let record_size_max = self.keeper.field_size_max.max(RECORD_BYTES_MAX);
         RecoveryOptions {
             create_dirs: storage.dir_autocreate,
             create_database: storage.database_autocreate,
@@ -140,7 +141,7 @@ impl Settings {
         self.config.ensemble.as_ref()?;
         Some(RecentLimits {
             entries: bytes(self.config.storage.commit_log_txns),
-            bytes: RECENT_BYTES_MAX,
+            bytes: self.recent_bytes(),
         })
     }
 
@@ -167,6 +168,7 @@ impl Settings {
             tls: certificates::between_servers(&self.config)?,
             logins: members.map(|members| peer_logins(members, ensemble)).transpose()?,
             udp: udp::options(ensemble)?,
+            queue_bytes: Some(self.peer_queue_bytes()),
         })
     }
 
@@ -313,8 +315,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const READ_ONLY_AFTER_MIN: Duration = Duration::from_secs(2);
 /// The server id that a standalone server uses in its session ids.
 const STANDALONE_ID: u8 = 1;
-/// The memory limit for recent transactions, regardless of their number.
-pub(crate) const RECENT_BYTES_MAX: usize = 64 * 1024 * 1024;
+/// The largest log record that recovery reads.
+const RECORD_BYTES_MAX: usize = 1 << 30;
 
 #[cfg(test)]
 mod tests {

@@ -146,7 +146,7 @@ impl AclCache {
     }
 
     /// The slot of the ACL with this encoding.
-    pub(crate) fn find(&self, key: &[u8]) -> Option<u32> {
+    fn find(&self, key: &[u8]) -> Option<u32> {
         let found = self.by_key.find(index::hash(0, key), |slot| {
             self.slots[*slot as usize].as_ref().is_some_and(|entry| *entry.key == *key)
         });

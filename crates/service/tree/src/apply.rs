@@ -378,11 +378,17 @@ impl Tree {
         paths: Option<&Strings<'_>>,
         on_change: &mut impl FnMut(Change<'_>),
     ) {
-        for path in paths.iter().flat_map(|paths| paths.iter()) {
+        let (session, zxid) = (SessionId(header.client_id), Zxid(header.zxid));
+        let listed = || paths.iter().flat_map(|paths| paths.iter());
+        if listed().count() < self.ephemeral_usage(session).count {
+            // The list was shortened. Watchers still get their events in the order of the paths.
+            self.kill_session(session, zxid, on_change);
+        }
+        for path in listed() {
             // During replay the node may already be deleted.
             self.delete(&path, header.zxid, None, on_change).ok();
         }
-        self.kill_session(SessionId(header.client_id), Zxid(header.zxid), on_change);
+        self.kill_session(session, zxid, on_change);
     }
 
     fn replace_acl(&mut self, node: u32, acl: u32) {

@@ -36,12 +36,6 @@ impl Tree {
     pub fn total_ephemeral_usage(&self) -> (EphemeralUsage, usize) {
         self.owned.total_usage()
     }
-
-    /// Whether a znode already has this ACL, so that another znode with it needs no more memory.
-    #[must_use]
-    pub fn has_acl(&self, encoded: &[u8]) -> bool {
-        self.acls.find(encoded).is_some()
-    }
 }
 
 /// The memory of an ACL with this many entries and this encoded size. The tree keeps each distinct

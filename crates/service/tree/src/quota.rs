@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 
 /// The paths that have quotas are mirrored below this node.
-pub(crate) const QUOTA_ROOT: &str = "/zookeeper/quota";
+pub const QUOTA_ROOT: &str = "/zookeeper/quota";
 /// The name of the node that holds the limits.
 pub(crate) const LIMITS_NAME: &str = "zookeeper_limits";
 /// The name of the node that holds the usage.

@@ -17,7 +17,7 @@ mod step;
 #[cfg(test)]
 mod tests;
 
-pub use batch::batch_len;
+pub use batch::{batch_len, request_size};
 pub use plan::{Next, Obstacles, Plan, raising};
 pub use removals::{Fate, Removals};
 pub use step::{InTheWay, Present, Step, Steps, Wanted, difference};

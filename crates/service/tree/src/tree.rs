@@ -4,7 +4,7 @@ use crate::acl_cache::{self, AclCache};
 use crate::digest::{DigestPrefix, Digests, counts, digest_of};
 use crate::foresight::{Foreseen, Neighbourhood};
 use crate::nodes::{Nodes, ROOT};
-use crate::owned::{Owned, ReapRules};
+use crate::owned::{Owned, REAPABLE_MAX, ReapRules};
 use crate::quota::{self, Quota, QuotaPaths, QuotaText};
 use crate::walk::Cursors;
 use base::{SessionId, WallTime, Zxid};
@@ -314,7 +314,8 @@ impl Tree {
         self.owned.sessions().filter(|session| !self.sessions.contains_key(session))
     }
 
-    /// The containers and TTL nodes that are due for deletion, sorted by path.
+    /// The containers and TTL nodes that are due for deletion, sorted by path; at most
+    /// [`REAPABLE_MAX`].
     #[must_use]
     pub fn reapable(&self, now: WallTime, rules: ReapRules) -> Vec<String> {
         self.reapable_by(rules, |(_, mtime), limit_ms| now.0.saturating_sub(mtime.0) > limit_ms)
@@ -341,7 +342,7 @@ impl Tree {
             self.owned.ttls().filter(childless).filter(
                 |node| matches!(self.kind(*node), OwnerKind::Ttl(ttl) if is_idle(*node, ttl)),
             );
-        self.sorted_paths(containers.chain(ttls))
+        self.sorted_paths(containers.chain(ttls).take(REAPABLE_MAX))
     }
 
     /// The quota that applies to `path`: the deepest one, if it has a usage node.

@@ -1,9 +1,17 @@
 //! Keeps the usage of quotas up to date while transactions are applied.
 
 use crate::quota::{self, QuotaText};
-use crate::tree::{Tree, data_size};
+use crate::tree::{NodeIndex, Tree, data_size};
 
 impl Tree {
+    /// The top of the subtree that the tree may count anew when the node at `path` is written.
+    #[must_use]
+    pub fn recounted_by(&self, path: &str) -> Option<NodeIndex> {
+        let (parent, name) = wire::parent_and_name(path)?;
+        let subject = quota::subject(parent)?;
+        self.find(subject).filter(|_| matches!(name, quota::LIMITS_NAME | quota::STATS_NAME))
+    }
+
     pub(crate) fn quota_after_create(
         &mut self,
         path: &str,

@@ -47,7 +47,7 @@ pub fn restore(arguments: &Restore) -> ExitCode {
 }
 
 /// Runs `action` with a client session. A large tree may change a lot while it is being read, so
-/// the watch buffer is large.
+/// the watch buffer is large. Any znode and any list of children must be readable.
 fn with_client<T>(
     access: &Access,
     servers: &str,
@@ -55,7 +55,10 @@ fn with_client<T>(
 ) -> anyhow::Result<T> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let settings = |builder: quorate_client::Builder| {
-        builder.request_timeout(4 * access.timeout()).watch_buffer(1 << 20)
+        builder
+            .request_timeout(4 * access.timeout())
+            .watch_buffer(1 << 20)
+            .response_size_max(1 << 30)
     };
     runtime.block_on(access.with_client(servers, settings, action))
 }

@@ -189,9 +189,21 @@ fn is_safe_for_observers(plan: Plan, count: usize) -> bool {
 /// Chooses DIFF, TRUNC or SNAP for a learner whose history ends at `p`, using the entries in
 /// memory.
 pub(crate) fn choose_in_memory(core: &Core, p: Zxid, (last, decided): (Zxid, usize)) -> Plan {
-    let places = core.history.entries().range(..decided).map(|entry| entry.at);
-    choose(p, Some(core.history.before()), places, last)
+    let recent = core.history.entries().range(..decided);
+    let plan = choose(p, Some(core.history.before()), recent.clone().map(|entry| entry.at), last);
+    if_sendable(core, plan, recent.map(|entry| &entry.item))
 }
+
+/// Replaces the plan with a snapshot if the learner would refuse one of the entries as too large.
+/// ZooKeeper and earlier releases can log such an entry.
+fn if_sendable<'i>(core: &Core, plan: Plan, items: impl Iterator<Item = &'i Item>) -> Plan {
+    let (Plan::Diff { from, .. } | Plan::Trunc { from, .. }) = plan else { return plan };
+    let fits = |item: &Item| item.len() + PACKET_HEADER_SIZE <= core.limits.packet_size_max;
+    if items.skip(from).all(fits) { plan } else { Plan::Snap }
+}
+
+/// The bytes of a PROPOSAL besides its entry: the type, the zxid and two lengths.
+const PACKET_HEADER_SIZE: usize = 20;
 
 /// Chooses a plan using the log on disk as well. Also returns the log entries that precede those in
 /// memory.
@@ -215,9 +227,10 @@ pub(crate) fn choose_with_log<'l>(
     if log.is_empty() {
         return (Plan::Snap, log);
     }
-    let places = log.iter().map(|(at, _)| *at).chain(recent.map(|entry| entry.at));
+    let places = log.iter().map(|(at, _)| *at).chain(recent.clone().map(|entry| entry.at));
     let places: Vec<Zxid> = places.collect();
-    (choose(p, None, places.iter().copied(), last), log)
+    let items = log.iter().map(|(_, item)| item).chain(recent.map(|entry| &entry.item));
+    (if_sendable(core, choose(p, None, places.iter().copied(), last), items), log)
 }
 
 /// The part of the history that a learner lacks, and how to send it.

@@ -19,10 +19,11 @@ use super::reports::Reports;
 use super::session_activity::SessionActivity;
 use super::vetting::vetted;
 use super::{Moment, Ready, ReplyTarget, Service, timeout_ms};
+use crate::admission::{Admission, Progress, Write};
 use crate::reaper::Reaper;
 use crate::session::holder;
 use crate::submission::{Ask, Submission, Submissions};
-use crate::{Clients, Config, Recorded};
+use crate::{Clients, Recorded};
 use base::{ConnectionId, SessionId, Time, Zxid};
 use broadcast::{Context, Proposal, ReadLevel};
 use jute::{put_bool, put_buffer, put_int};
@@ -49,6 +50,9 @@ pub(super) struct Active {
     awaits_view: bool,
     /// Whether this member expires sessions and deletes expired znodes.
     keeps_time: bool,
+    /// No further sessions expire until this proposal is applied: see [`super::expiry_slice`].
+    expiry_waits_for: Context,
+    pub(super) admission: Admission,
     reaper: Reaper,
     /// Client activity to report to the member that expires sessions.
     pub(super) heard: SessionActivity,
@@ -99,7 +103,7 @@ struct Head<'a> {
 }
 
 impl Active {
-    pub(super) fn new(config: &Config, applied: Zxid, now: Time) -> Active {
+    pub(super) fn new(service: &Service, applied: Zxid, now: Time) -> Active {
         Active {
             inflight: Inflight::after(applied),
             proposed: VecDeque::new(),
@@ -107,7 +111,9 @@ impl Active {
             last_batch: BatchSize::default(),
             awaits_view: false,
             keeps_time: false,
-            reaper: Reaper::new(config.reaper, now),
+            expiry_waits_for: Context(0),
+            admission: Admission::new(service.write_limits),
+            reaper: Reaper::new(service.config.reaper, now),
             heard: SessionActivity::default(),
             reports: Reports::default(),
         }
@@ -115,8 +121,18 @@ impl Active {
 
     /// The next expiry deadline; `None` if another member is responsible for expiry.
     pub(super) fn deadline(&self, service: &Service) -> Option<Time> {
-        let ends = service.sessions.deadline().into_iter().chain([self.reaper.deadline()]).min();
-        ends.filter(|_| self.keeps_time)
+        let sessions = service.sessions.deadline().filter(|_| self.may_expire());
+        sessions.into_iter().chain([self.reaper.deadline()]).min().filter(|_| self.keeps_time)
+    }
+
+    /// Whether the previous slice of expired sessions is closed.
+    fn may_expire(&self) -> bool {
+        self.expiry_waits_for.0 <= self.progress().applied
+    }
+
+    fn progress(&self) -> Progress {
+        let oldest = self.proposed.front().map(|request| request.proposal.context.0);
+        Progress { proposed: self.last.0, applied: oldest.map_or(self.last.0, |oldest| oldest - 1) }
     }
 
     /// Sets whether this member is responsible for expiry. When a member takes over this duty, it
@@ -182,6 +198,7 @@ impl Active {
         out: &mut Outgoing,
     ) {
         let mut batch = Batch::like(self.last_batch);
+        self.admission.review_credit(moment.tree);
         for (submission, body) in submissions.iter() {
             let Submission { session, connection, .. } = *submission;
             match submission.ask {
@@ -268,6 +285,14 @@ impl Active {
             }
             Some(Local::Closed) => return self.inflight.answer(origin, ErrorCode::Ok),
         };
+        let write = Write { session, op, body, ids: &submission.ids };
+        if !self.admission.admit_on_credit(write)
+            && let Err(violation) =
+                self.admission.check(write, &service.in_force.config, moment.tree, self.progress())
+        {
+            service.events.push(violation.limit.event(self.admission.limits(), write));
+            return self.inflight.answer_refused(origin, violation);
+        }
         let cause = Cause::Client(session);
         let head = Head { asker, cause, origin, session, ids: &submission.ids };
         if op != OpCode::Reconfig {
@@ -338,15 +363,18 @@ impl Active {
             let origin = ReplyTarget { connection: ConnectionId::NONE, xid: 0, op };
             Head { asker: Asker::Member, cause: Cause::Time, origin, session, ids: &[] }
         };
-        let expired = service.sessions.expired(moment.now, |c| clients.last_heard(c));
-        for (session, timeout) in expired {
-            let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
-            service.events.push(Event::SessionExpired { session, timeout_ms });
-            let Some(held) = moment.tree.session_timeout(session) else { continue };
-            let head = unasked(session, OpCode::CloseSession);
-            // `held` encodes the member that holds the session. If the client reconnects before
-            // this request is delivered, `held` no longer matches and the session stays open.
-            self.propose(service, &head, moment, &mut batch, |out| put_int(out, held));
+        if self.may_expire() {
+            let slice = service.expiry_slice(moment.tree, moment.now, clients);
+            for session in slice.sessions {
+                let Some(held) = moment.tree.session_timeout(session) else { continue };
+                let head = unasked(session, OpCode::CloseSession);
+                // `held` encodes the member that holds the session. If the client reconnects before
+                // this request is delivered, `held` no longer matches and the session stays open.
+                self.propose(service, &head, moment, &mut batch, |out| put_int(out, held));
+            }
+            if slice.is_full {
+                self.expiry_waits_for = self.last;
+            }
         }
         for path in self.reaper.due(moment.tree, service.ages.as_ref(), moment.now, moment.wall) {
             let head = unasked(SessionId::NONE, OpCode::DeleteContainer);

@@ -1,7 +1,7 @@
 //! Applies committed transactions: updates the tree, then notifies the watchers, then replies to
 //! the client.
 
-use super::results::{put_multi_results, put_result, put_synced, read_sync};
+use super::results::{put_failed_multi, put_multi_results, put_result, put_synced, read_sync};
 use super::{Keeper, LocalSessions, Outgoing, Ready, ReplyTarget, Service, Serving, millis};
 use crate::connection::{Access, Connection, Desk, Reply, Then};
 use crate::session::SessionLocation;
@@ -176,17 +176,27 @@ impl Keeper {
                 Ready::LetGo { connection } => clients.with(connection, &mut |c| c.let_go()),
                 Ready::CloseAll => clients.close_all(),
                 Ready::Answer { origin, err } => {
-                    if err == ErrorCode::ThrottledOp.number() {
-                        section.watches.metrics().counters.throttled_ops += 1;
-                    }
-                    let Service { trail, config, events, .. } = &mut self.service;
-                    if let Some(trail) = trail {
-                        trail.refused(&config.auth, origin.connection, origin.op, err, events);
-                    }
+                    self.record_unlogged(section, origin, err);
                     self.answer(section, origin, section.tree.last_zxid(), err, &|_| {});
+                }
+                Ready::FailedMulti { origin, error, failed } => {
+                    self.record_unlogged(section, origin, error.number());
+                    let body = |out: &mut Vec<u8>| put_failed_multi(failed.results(error), out);
+                    self.answer(section, origin, section.tree.last_zxid(), 0, &body);
                 }
                 Ready::Synced { origin, body } => self.answer_sync(section, origin, &body),
             }
+        }
+    }
+
+    /// Counts and audits the result of a request that has no log entry.
+    fn record_unlogged(&mut self, section: &mut Section<'_>, origin: ReplyTarget, err: i32) {
+        if err == ErrorCode::ThrottledOp.number() {
+            section.watches.metrics().counters.throttled_ops += 1;
+        }
+        let Service { trail, config, events, .. } = &mut self.service;
+        if let Some(trail) = trail {
+            trail.refused(&config.auth, origin.connection, origin.op, err, events);
         }
     }
 

@@ -35,7 +35,11 @@ impl Batch {
     }
 
     /// The transactions as slices of one allocation.
-    pub(super) fn into_proposals(self) -> impl Iterator<Item = Proposal> {
+    pub(super) fn into_proposals(mut self) -> impl Iterator<Item = Proposal> {
+        // Engines limit the entries that they keep by length, but an entry keeps the whole buffer.
+        if self.bytes.capacity() > 2 * self.bytes.len() + UNUSED_BYTES_MAX {
+            self.bytes.shrink_to_fit();
+        }
         let all = Bytes::from(self.bytes);
         let mut start = 0;
         self.ends.into_iter().map(move |(at, end)| {
@@ -55,3 +59,5 @@ pub(super) struct BatchSize {
 
 /// The upper limit for preallocation, so that a high estimate cannot tie up much memory.
 const BATCH_SIZE_EXPECTED_MAX: BatchSize = BatchSize { bytes: 1 << 20, ends: 1 << 12 };
+/// The unused capacity that the buffer of even a small batch may keep.
+const UNUSED_BYTES_MAX: usize = 16 << 10;

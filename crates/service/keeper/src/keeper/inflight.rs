@@ -10,6 +10,7 @@ use super::outgoing::Outgoing;
 use super::reads::Reads;
 use super::syncs::Syncs;
 use super::{Ready, ReplyTarget};
+use crate::admission::{FailedOp, Violation};
 use base::Zxid;
 use broadcast::{Context, ReadLevel};
 use sorted::SortedSet;
@@ -36,7 +37,7 @@ enum Entry {
     /// Waits until the proposal with this context is applied.
     Proposed { context: Context, origin: ReplyTarget },
     /// Has no log entry, and waits until all earlier requests are answered.
-    Answer { origin: ReplyTarget, err: i32 },
+    Answer { origin: ReplyTarget, err: ErrorCode, in_multi: Option<FailedOp> },
     /// A `sync` request from a client of this member. Its details are in [`Syncs`], which keeps the
     /// same order as this queue. The request waits until all earlier requests are answered and its
     /// read index is applied.
@@ -82,7 +83,13 @@ impl Inflight {
 
     /// Queues the reply to a request that needs no log entry. It is sent in request order.
     pub(super) fn answer(&mut self, origin: ReplyTarget, err: ErrorCode) {
-        self.entries.push_back(Entry::Answer { origin, err: err.number() });
+        self.entries.push_back(Entry::Answer { origin, err, in_multi: None });
+    }
+
+    /// Like [`Inflight::answer`], for a write that exceeds a limit.
+    pub(super) fn answer_refused(&mut self, origin: ReplyTarget, violation: Violation) {
+        let Violation { limit, in_multi } = violation;
+        self.entries.push_back(Entry::Answer { origin, err: limit.error(), in_multi });
     }
 
     /// Queues a `sync` request from a client of this member. It is answered when all earlier
@@ -105,7 +112,7 @@ impl Inflight {
             if let Entry::Proposed { context, origin } = entry
                 && refused.contains(context)
             {
-                *entry = Entry::Answer { origin: *origin, err: err.number() };
+                *entry = Entry::Answer { origin: *origin, err, in_multi: None };
             }
         }
     }
@@ -165,7 +172,9 @@ impl Inflight {
         loop {
             match self.entries.pop_front()? {
                 Entry::Proposed { origin, .. } => return Some(origin),
-                Entry::Answer { origin, err } => ready.push(Ready::Answer { origin, err }),
+                Entry::Answer { origin, err, in_multi } => {
+                    ready.push(answer(origin, err, in_multi))
+                }
                 Entry::Sync { origin } => {
                     let body = self.syncs.take_own();
                     ready.push(Ready::Synced { origin, body });
@@ -196,9 +205,8 @@ impl Inflight {
             self.syncs.answer_links(self.applied, out);
             self.reads.release(self.applied, ready);
             match self.entries.front() {
-                Some(Entry::Answer { origin, err }) => {
-                    let (origin, err) = (*origin, *err);
-                    ready.push(Ready::Answer { origin, err });
+                Some(Entry::Answer { origin, err, in_multi }) => {
+                    ready.push(answer(*origin, *err, *in_multi));
                 }
                 Some(Entry::Sync { origin }) if self.syncs.is_own_ready(self.applied) => {
                     let origin = *origin;
@@ -209,5 +217,12 @@ impl Inflight {
             }
             self.entries.pop_front();
         }
+    }
+}
+
+fn answer(origin: ReplyTarget, error: ErrorCode, in_multi: Option<FailedOp>) -> Ready {
+    match in_multi {
+        Some(failed) => Ready::FailedMulti { origin, error, failed },
+        None => Ready::Answer { origin, err: error.number() },
     }
 }

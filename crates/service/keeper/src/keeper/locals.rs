@@ -20,7 +20,7 @@ use wire::{ErrorCode, OpCode};
 
 /// Whether the requests of a session are accepted.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Admission {
+pub(super) struct SessionState {
     /// For all requests except creating an ephemeral znode.
     pub(super) any: Result<(), ErrorCode>,
     /// For creating an ephemeral znode, which needs a global session.
@@ -139,14 +139,14 @@ impl Service {
 
     /// Whether the primary accepts this session's requests from `owner`.
     #[inline(always)] // the call would cost as much as the body
-    pub(super) fn admit(&mut self, session: SessionId, owner: Owner) -> Admission {
+    pub(super) fn admit(&mut self, session: SessionId, owner: Owner) -> SessionState {
         let known = self.sessions.check(session, owner);
         if known == Err(ErrorCode::SessionExpired)
             && self.config.local_sessions != LocalSessions::Off
         {
             return self.admit_local(session, owner);
         }
-        Admission { any: known, ephemeral: known }
+        SessionState { any: known, ephemeral: known }
     }
 
     /// Like `admit`, for a session that is not global. The session may be local to this member or
@@ -154,7 +154,7 @@ impl Service {
     /// not know that a session has since moved to this member and ended, so this function checks
     /// for that case.
     #[cold]
-    fn admit_local(&mut self, session: SessionId, owner: Owner) -> Admission {
+    fn admit_local(&mut self, session: SessionId, owner: Owner) -> SessionState {
         let expired = Err(ErrorCode::SessionExpired);
         let (lives, ephemeral) = match owner {
             Owner::Here if self.is_local(session) => {
@@ -167,7 +167,7 @@ impl Service {
                 (may_live && self.sessions.get(session).is_none(), expired)
             }
         };
-        Admission { any: if lives { Ok(()) } else { expired }, ephemeral }
+        SessionState { any: if lives { Ok(()) } else { expired }, ephemeral }
     }
 }
 

@@ -197,12 +197,7 @@ impl Primary {
             // ZooKeeper's replicas forward the next two operations when a client sends them. Both
             // fail here.
             | OpCode::Check
-            | OpCode::DeleteContainer => {
-                self.propose(service, head, ids, moment, batch, |p, out| p.write(op, body, out));
-                if op == OpCode::CloseSession {
-                    service.sessions.set_closing(session); // reject its later requests
-                }
-            }
+            | OpCode::DeleteContainer => self.propose_write(service, head, ids, body, moment, batch),
             OpCode::CreateSession => {
                 let timeout_ms = Reader::new(body).int()?;
                 self.create_session(service, from, head, timeout_ms, moment, batch);

@@ -6,16 +6,17 @@
 
 use super::batch::{Batch, BatchSize};
 use super::inflight::Inflight;
-use super::locals::{Admission, Local};
+use super::locals::{Local, SessionState};
 use super::messages::Message;
 use super::outgoing::Outgoing;
 use super::reports::Reports;
 use super::{Moment, ReplyTarget, Service, millis};
-use crate::prepare::{Changes, Preparation};
+use crate::admission::{Admission, Progress, Write};
+use crate::prepare::{AclWork, Changes, Preparation};
 use crate::reaper::Reaper;
 use crate::session::{Owner, SessionLocation};
 use crate::submission::{Ask, Submission, Submissions};
-use crate::{Clients, Config, Ids};
+use crate::{Clients, Ids};
 use base::{ConnectionId, SessionId, Time, Zxid};
 use broadcast::{Context, ReadLevel};
 use jute::put_int;
@@ -28,7 +29,10 @@ pub(super) struct Primary {
     /// The changes that are proposed and not yet applied. The next request is checked against the
     /// tree plus these changes.
     changes: Changes,
+    pub(super) admission: Admission,
     pub(super) reaper: Reaper,
+    /// No further sessions expire until this transaction is applied: see [`super::expiry_slice`].
+    expiry_waits_for: Zxid,
     /// The last zxid assigned to a transaction.
     last: Zxid,
     /// The zxid of the last reconfiguration. No other reconfiguration can start until this one is
@@ -61,10 +65,12 @@ impl Head {
 
 impl Primary {
     /// Creates a primary. `last` is the last applied zxid, and the next transaction follows it.
-    pub(super) fn new(config: &Config, last: Zxid, now: Time) -> Primary {
+    pub(super) fn new(service: &Service, last: Zxid, now: Time) -> Primary {
         Primary {
             changes: Changes::default(),
-            reaper: Reaper::new(config.reaper, now),
+            admission: Admission::new(service.write_limits),
+            reaper: Reaper::new(service.config.reaper, now),
+            expiry_waits_for: last,
             last,
             reconfigured: last,
             last_batch: BatchSize::default(),
@@ -118,6 +124,11 @@ impl Primary {
         out.proposals.extend(batch.into_proposals());
     }
 
+    /// Whether the previous slice of expired sessions is closed.
+    pub(super) fn may_expire(&self) -> bool {
+        self.expiry_waits_for <= self.inflight.last_applied()
+    }
+
     /// Proposes to close expired sessions and delete expired znodes.
     pub(super) fn expire(
         &mut self,
@@ -127,13 +138,18 @@ impl Primary {
         out: &mut Outgoing,
     ) {
         let mut batch = Batch::default();
-        let expired = service.sessions.expired(moment.now, |c| clients.last_heard(c));
-        for (session, timeout) in expired {
-            let timeout_ms = u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX);
-            service.events.push(Event::SessionExpired { session, timeout_ms });
-            let head = Head::unasked(session, 0, OpCode::CloseSession, Owner::Here);
-            let ids = Ids::clone(&self.no_ids);
-            self.propose(service, head, &ids, moment, &mut batch, |p, out| p.close_session(out));
+        if self.may_expire() {
+            let slice = service.expiry_slice(moment.tree, moment.now, clients);
+            for session in slice.sessions {
+                let head = Head::unasked(session, 0, OpCode::CloseSession, Owner::Here);
+                let ids = Ids::clone(&self.no_ids);
+                self.propose(service, head, &ids, moment, &mut batch, |p, out| {
+                    p.close_session(out)
+                });
+            }
+            if slice.is_full {
+                self.expiry_waits_for = self.last;
+            }
         }
         for path in self.reaper.due(moment.tree, service.ages.as_ref(), moment.now, moment.wall) {
             let op = OpCode::DeleteContainer;
@@ -172,7 +188,33 @@ impl Primary {
             Some(Local::Closed) => return self.inflight.answer(origin, ErrorCode::Ok),
         }
         let head = Head { connection, session, xid, op, owner: Owner::Here };
-        let ids = &submission.ids;
+        self.propose_write(service, head, &submission.ids, body, moment, batch);
+    }
+
+    /// Proposes a client's write, or its failure if it exceeds a limit.
+    #[inline(always)] // saves passing the arguments on for every write
+    pub(super) fn propose_write(
+        &mut self,
+        service: &mut Service,
+        head: Head,
+        ids: &Ids,
+        body: &[u8],
+        moment: Moment<'_>,
+        batch: &mut Batch,
+    ) {
+        let Head { session, op, .. } = head;
+        let write = Write { session, op, body, ids };
+        if !self.admission.admit_on_credit(write) {
+            let applied = self.inflight.last_applied().0.cast_unsigned();
+            let progress = Progress { proposed: self.last.0.cast_unsigned(), applied };
+            if let Err(violation) =
+                self.admission.check(write, &service.config, moment.tree, progress)
+            {
+                service.events.push(violation.limit.event(self.admission.limits(), write));
+                return self
+                    .propose(service, head, ids, moment, batch, |p, out| p.refuse(violation, out));
+            }
+        }
         self.propose(service, head, ids, moment, batch, |p, out| p.write(op, body, out));
         if op == OpCode::CloseSession {
             service.sessions.set_closing(session); // reject its later requests
@@ -196,7 +238,7 @@ impl Primary {
         let (time, op_number) = (moment.wall.0, op.number());
         let header =
             TxnHeader { client_id: session.0, cxid: xid, zxid: zxid.0, time, op: op_number };
-        let Admission { any: session_state, ephemeral: ephemeral_state } =
+        let SessionState { any: session_state, ephemeral: ephemeral_state } =
             service.admit(session, owner);
         let mut events = Vec::new();
         let mut preparation = Preparation {
@@ -212,8 +254,12 @@ impl Primary {
             members: moment.members,
             reconfiguring: self.reconfigured > self.inflight.last_applied(),
             events: &mut events,
+            size_max: service.write_limits.transaction_bytes,
+            acl_work: AclWork::new(&service.config),
         };
-        if preparation.transaction(&header, &mut batch.bytes, prepare) == OpCode::Reconfig {
+        let prepared = preparation.transaction(&header, &mut batch.bytes, prepare);
+        drop(preparation);
+        if prepared == OpCode::Reconfig {
             self.reconfigured = zxid;
         }
         if !events.is_empty() {

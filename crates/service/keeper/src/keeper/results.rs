@@ -42,6 +42,12 @@ pub(super) fn put_multi_results(multi: &MultiTxn<'_>, results: &[OpResult], out:
     MULTI_END.encode(out);
 }
 
+/// The body of the reply to a multi that has failed with these results.
+pub(super) fn put_failed_multi(results: impl Iterator<Item = ErrorCode>, out: &mut Vec<u8>) {
+    results.for_each(|result| put_error_result(result.number(), out));
+    MULTI_END.encode(out);
+}
+
 fn put_error_result(err: i32, out: &mut Vec<u8>) {
     MultiHeader { op: OpCode::Error.number(), done: false, err }.encode(out);
     put_int(out, err);

@@ -9,10 +9,10 @@
 
 use crate::Config;
 use auth::Fixed;
-use base::Zxid;
+use base::{SessionId, Zxid};
 use hashbrown::HashTable;
 use rustc_hash::FxHasher;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::hash::Hasher;
 use std::ops::Range;
 use std::sync::Arc;
@@ -140,15 +140,19 @@ pub(crate) struct Changes {
     paths_start: usize,
     /// The tree digest after all pending changes; `None` while there are none.
     digest: Option<u64>,
-    /// The state to roll back to if the current multi fails.
-    undo: Option<Undo>,
+    /// The numbers of the changes that create ephemeral znodes, by session. Closing a session thus
+    /// need not visit the changes of other sessions.
+    ephemerals: BTreeSet<(SessionId, u64)>,
+    /// The same pairs, in the order of their numbers.
+    ephemerals_in_order: VecDeque<(SessionId, u64)>,
     /// The parent that was last looked up in the tree. The next request is often for a sibling,
     /// which then skips the walk from the root.
     near: Neighbourhood,
 }
 
-#[derive(Debug)]
-struct Undo {
+/// A state to which the changes can be rolled back, until the next transaction is applied.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Savepoint {
     entries: usize,
     digest: Option<u64>,
 }
@@ -197,15 +201,31 @@ impl Changes {
         (!exists).then_some(place)
     }
 
-    /// Each changed path with its future state; `None` for a znode that will be deleted.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, Option<&Pending>)> {
-        // Iterate in transaction order, yielding each path at its latest change. The order of the
-        // hash table must not be used.
-        (self.first..).zip(&self.entries).filter_map(|(number, entry)| {
-            let path = self.path(entry);
-            let is_latest = self.number_of(entry.before.hash, path) == Some(number);
-            is_latest.then_some((path, entry.node.as_ref()))
-        })
+    /// The future state of a znode that has a pending change; `Some(None)` if it will be deleted.
+    #[allow(clippy::option_option)]
+    pub(crate) fn pending(&self, path: &str) -> Option<Option<&Pending>> {
+        self.at(self.place(canonical(path))).map(|entry| entry.node.as_ref())
+    }
+
+    /// Records that the last change creates an ephemeral znode of this session.
+    pub(crate) fn created_ephemeral(&mut self, session: SessionId) {
+        let created = (session, self.first + self.entries.len() as u64 - 1);
+        self.ephemerals.insert(created);
+        self.ephemerals_in_order.push_back(created);
+    }
+
+    /// The paths at which pending changes create ephemeral znodes of this session.
+    pub(crate) fn ephemerals_created(&self, session: SessionId) -> impl Iterator<Item = &str> {
+        let numbers = self.ephemerals.range((session, 0)..=(session, u64::MAX));
+        numbers.map(|(_, number)| self.path(&self.entries[at(self.first, *number)]))
+    }
+
+    /// Removes the ephemeral znodes of applied changes from their index.
+    #[inline]
+    fn forget_ephemerals(&mut self) {
+        while let Some(created) = self.ephemerals_in_order.pop_front_if(|(_, n)| *n < self.first) {
+            self.ephemerals.remove(&created);
+        }
     }
 
     /// Records `node` as the state of the znode after transaction `zxid`. `old_digest` is the
@@ -275,7 +295,10 @@ impl Changes {
             }
             Some(front) => {
                 let passed = front.path.start - self.paths_start;
-                if passed > PATHS_KEPT_BYTES {
+                self.forget_ephemerals();
+                // Wait until half of the buffer is unused, or a long backlog would be moved for every
+                // transaction.
+                if passed > PATHS_KEPT_BYTES && passed > self.paths.len() / 2 {
                     self.paths.drain(..passed);
                     self.paths_start += passed;
                 }
@@ -288,6 +311,8 @@ impl Changes {
     pub(crate) fn clear(&mut self) {
         self.first += self.entries.len() as u64;
         self.entries.clear();
+        self.entries.shrink_to(ENTRIES_KEPT_MAX);
+        self.forget_ephemerals();
         if !self.latest.is_empty() {
             // Clearing the index takes time proportional to its capacity, so replace an index that
             // a large multi has grown.
@@ -302,19 +327,18 @@ impl Changes {
         self.paths.shrink_to(PATHS_KEPT_BYTES);
     }
 
-    /// Sets a rollback point for the following changes.
-    pub(crate) fn begin(&mut self) {
-        self.undo = Some(Undo { entries: self.entries.len(), digest: self.digest });
+    /// The current state, for [`Changes::roll_back`].
+    #[inline]
+    pub(crate) fn savepoint(&self) -> Savepoint {
+        Savepoint { entries: self.entries.len(), digest: self.digest }
     }
 
-    /// Keeps the changes since [`Changes::begin`].
-    pub(crate) fn keep(&mut self) {
-        self.undo = None;
-    }
-
-    /// Rolls back the changes since [`Changes::begin`].
-    pub(crate) fn roll_back(&mut self) {
-        let Some(undo) = self.undo.take() else { return };
+    /// Undoes the changes since the savepoint.
+    pub(crate) fn roll_back(&mut self, undo: Savepoint) {
+        let end = self.first + undo.entries as u64;
+        while let Some(created) = self.ephemerals_in_order.pop_back_if(|(_, n)| *n >= end) {
+            self.ephemerals.remove(&created);
+        }
         while self.entries.len() > undo.entries {
             let Some(entry) = self.entries.pop_back() else { break };
             let number = self.first + self.entries.len() as u64;
@@ -378,5 +402,7 @@ fn canonical(path: &str) -> &str {
 
 /// The paths of applied changes are removed from `paths` once they occupy this many bytes.
 const PATHS_KEPT_BYTES: usize = 64 << 10;
+/// The capacity for entries that is kept while there are none.
+const ENTRIES_KEPT_MAX: usize = 1 << 14;
 /// An index with a larger capacity is dropped instead of cleared.
 const INDEX_CLEARED_MAX: usize = 256;

@@ -61,6 +61,9 @@ impl Preparation<'_> {
         let at = (parent_path, parent_place);
         self.changes.put(self.tree, self.zxid, at, old_digest, Some(parent));
         self.changes.put(self.tree, self.zxid, (&path, place), 0, Some(child));
+        if mode.ephemeral {
+            self.changes.created_ephemeral(self.session);
+        }
         let data = request.data;
         let ephemeral = mode.ephemeral;
         let create = CreateTxn { kind, path, data, acl, ephemeral, parent_cversion };

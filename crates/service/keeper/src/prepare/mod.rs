@@ -15,7 +15,7 @@ mod reconfig;
 mod session;
 
 pub(crate) use changes::Changes;
-pub(crate) use multi::{SubRequest, makes_ephemeral};
+pub(crate) use multi::{SubRequest, makes_ephemeral, read_multi};
 pub(crate) use reconfig::next_members;
 
 use crate::{AskMembers, Config, Ids};
@@ -23,9 +23,10 @@ use auth::{Fixed, InvalidAcl};
 use base::{SessionId, WallTime, Zxid};
 use changes::{AclState, IndexSlot, Pending, Prefix};
 use jute::{Encode, put_int};
+use sorted::SortedSet;
 use trace::Event;
 use tree::Tree;
-use wire::{Acls, ErrorCode, Id, OpCode, Txn, TxnDigest, TxnHeader, validate_path};
+use wire::{Acl, Acls, ErrorCode, OpCode, Txn, TxnDigest, TxnHeader, validate_path};
 
 /// Everything that one request is checked against.
 pub(crate) struct Preparation<'a> {
@@ -47,7 +48,33 @@ pub(crate) struct Preparation<'a> {
     pub(crate) reconfiguring: bool,
     /// Events for the operator, for example that the request exceeds a soft quota.
     pub(crate) events: &'a mut Vec<Event>,
+    /// The largest transaction that may result, in bytes.
+    pub(crate) size_max: usize,
+    pub(crate) acl_work: AclWork,
 }
+
+/// Bounds the work that one request spends on ACLs.
+pub(crate) struct AclWork {
+    /// How many bytes of ACLs the request may still store.
+    room: usize,
+    /// The long ACLs, by address, that have granted these permissions. A multi can check the same
+    /// ACL thousands of times. No ACL is freed while a request is prepared.
+    granted: Option<SortedSet<(usize, i32)>>,
+}
+
+impl AclWork {
+    #[inline]
+    pub(crate) fn new(config: &Config) -> AclWork {
+        AclWork { room: ACL_BYTES_MAX.max(config.field_size_max), granted: None }
+    }
+}
+
+/// The ACLs that one request may store at all, in bytes. Admission control has a far lower limit,
+/// but a log of requests from an earlier release can hold any request, and every member must be
+/// able to replay that log.
+const ACL_BYTES_MAX: usize = 32 << 20;
+/// The number of entries from which the result of an ACL check is remembered.
+const LONG_ACL_ENTRIES: usize = 8;
 
 type Outcome<T = ()> = Result<T, ErrorCode>;
 
@@ -62,23 +89,29 @@ impl Preparation<'_> {
         prepare: impl FnOnce(&mut Self, &mut Vec<u8>) -> Outcome<OpCode>,
     ) -> OpCode {
         let start = out.len();
+        let before = self.changes.savepoint();
         header.encode(out);
-        match prepare(self, out) {
+        let code = match prepare(self, out) {
             Ok(op) => {
                 out[start + TxnHeader::OP_OFFSET..start + TxnHeader::SIZE]
                     .copy_from_slice(&op.number().to_be_bytes());
                 if let Some(digest) = self.digest() {
                     digest.encode(out);
                 }
-                op
+                if out.len() - start <= self.size_max {
+                    return op;
+                }
+                // Admission control estimates sizes. This check sees the real size, so no kind of
+                // request can make a record that a reader refuses.
+                self.changes.roll_back(before);
+                ErrorCode::BadArguments
             }
-            Err(code) => {
-                out.truncate(start);
-                TxnHeader { op: OpCode::Error.number(), ..*header }.encode(out);
-                put_int(out, code.number());
-                OpCode::Error
-            }
-        }
+            Err(code) => code,
+        };
+        out.truncate(start);
+        TxnHeader { op: OpCode::Error.number(), ..*header }.encode(out);
+        put_int(out, code.number());
+        OpCode::Error
     }
 
     /// The tree digest once all proposals are applied.
@@ -118,20 +151,28 @@ impl Preparation<'_> {
 
     /// The ACL as it is stored: without duplicates, and with the client's identities in place of
     /// `auth`.
-    fn fix_up<'b>(&self, acl: Option<Acls<'b>>) -> Outcome<Fixed<'b>> {
-        self.config.auth.fix_up(acl, self.ids).map_err(|invalid| match invalid {
+    fn fix_up<'b>(&mut self, acl: Option<Acls<'b>>) -> Outcome<Fixed<'b>> {
+        let fixed = self.config.auth.fix_up_within(acl, self.ids, &mut self.acl_work.room);
+        fixed.map_err(|invalid| match invalid {
             InvalidAcl::Refused => ErrorCode::InvalidAcl,
             InvalidAcl::NullId => ErrorCode::MarshallingError,
         })
     }
 
-    fn may(&self, acl: &AclState, perms: i32) -> Outcome {
-        let ids: &[Id] = self.ids;
-        let allowed = match acl {
-            AclState::Open => true,
-            AclState::InTree(node) => self.config.auth.permits(self.tree.acl(*node), ids, perms),
-            AclState::New(list) => self.config.auth.permits(Some(list), ids, perms),
-        };
+    #[inline]
+    fn may(&mut self, acl: &AclState, perms: i32) -> Outcome {
+        match acl {
+            AclState::Open => Ok(()),
+            AclState::InTree(node) => self.check_acl(self.tree.acl(*node).unwrap_or(&[]), perms),
+            AclState::New(list) => self.check_acl(list, perms),
+        }
+    }
+
+    fn check_acl(&mut self, list: &[Acl], perms: i32) -> Outcome {
+        let is_known = list.len() >= LONG_ACL_ENTRIES
+            && !self.acl_work.granted.get_or_insert_default().insert((list.as_ptr().addr(), perms));
+        // A denial ends the request, so an ACL that was checked before has granted the permissions.
+        let allowed = is_known || self.config.auth.permits(Some(list), self.ids, perms);
         if allowed { Ok(()) } else { Err(ErrorCode::NoAuth) }
     }
 

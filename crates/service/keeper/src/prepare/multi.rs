@@ -1,6 +1,7 @@
 //! Prepares a whole request: dispatches single operations by opcode, and handles multi.
 
 use super::{Outcome, Preparation};
+use crate::admission::Violation;
 use jute::{Decode, Error, Reader, put_int};
 use wire::{
     Acls, CheckVersionRequest, CreateMode, CreateRequest, DeleteRequest, ErrorCode, MultiIter,
@@ -85,6 +86,25 @@ impl Preparation<'_> {
         }
     }
 
+    /// Prepares the failure of a write that exceeds a limit. A multi fails with a result for each
+    /// operation, because ZooKeeper's C client cannot read a reply without them.
+    #[cold]
+    pub(crate) fn refuse(&self, violation: Violation, out: &mut Vec<u8>) -> Outcome<OpCode> {
+        self.check_session()?;
+        let error = violation.limit.error();
+        let failed = violation.in_multi.ok_or(error)?;
+        put_int(out, failed.count.cast_signed());
+        for result in failed.results(error) {
+            if result == ErrorCode::Ok {
+                // ZooKeeper takes the first error in a multi for its cause, whatever the code.
+                Txn::Check { path: "".into(), version: 0 }.encode_in_multi(out);
+            } else {
+                Txn::error(result).encode_in_multi(out);
+            }
+        }
+        Ok(OpCode::Multi)
+    }
+
     /// The error for a create that cannot be decoded. If decoding fails only because the path is
     /// null, and the flags are invalid too, the error for the flags is returned.
     fn malformed_create(&self, op: OpCode, body: &[u8]) -> ErrorCode {
@@ -105,7 +125,7 @@ impl Preparation<'_> {
     fn multi(&mut self, request: Reader<'_>, out: &mut Vec<u8>) -> Outcome<OpCode> {
         let requests = read(read_multi(request))?;
         put_int(out, i32::try_from(requests.len()).expect("counts are bounded by frames"));
-        self.changes.begin();
+        let before = self.changes.savepoint();
         let mut failed = false;
         for request in &requests {
             if failed {
@@ -115,7 +135,7 @@ impl Preparation<'_> {
             let start = out.len();
             if let Err(code) = self.sub_request(request, out) {
                 if code == ErrorCode::MarshallingError {
-                    self.changes.roll_back(); // the whole request is malformed, not one operation
+                    self.changes.roll_back(before); // the whole request is malformed, not one operation
                     return Err(code);
                 }
                 out.truncate(start);
@@ -124,9 +144,7 @@ impl Preparation<'_> {
             }
         }
         if failed {
-            self.changes.roll_back()
-        } else {
-            self.changes.keep()
+            self.changes.roll_back(before);
         }
         Ok(OpCode::Multi)
     }
@@ -159,7 +177,7 @@ pub(crate) fn makes_ephemeral(op: OpCode, body: &[u8], length_max: usize) -> boo
 }
 
 /// Decodes all operations. One that cannot be decoded makes the whole request malformed.
-fn read_multi(request: Reader<'_>) -> Result<Vec<SubRequest<'_>>, Error> {
+pub(crate) fn read_multi(request: Reader<'_>) -> Result<Vec<SubRequest<'_>>, Error> {
     let mut ops = MultiIter::new(request);
     let mut requests = Vec::with_capacity(REQUESTS_EXPECTED);
     while let Some(number) = ops.next_op()? {

@@ -1,14 +1,14 @@
 //! Prepares the closing of a session.
 
 use super::{Outcome, Preparation, put};
-use base::SessionId;
 use jute::Reader;
+use sorted::SortedSet;
 use wire::{OpCode, OwnerKind, Strings, Txn};
 
 impl Preparation<'_> {
     /// closeSession: lists the session's ephemeral znodes, in deletion order.
     pub(crate) fn close_session(&mut self, out: &mut Vec<u8>) -> Outcome<OpCode> {
-        let paths = self.ephemerals(self.session);
+        let mut paths = self.ephemerals();
         for path in &paths {
             if let Some((parent_path, _)) = wire::parent_and_name(path)
                 && let (Ok(parent), Ok(node)) = (self.node(parent_path), self.node(path))
@@ -18,6 +18,8 @@ impl Preparation<'_> {
         }
         let mut raw = Vec::new();
         let listed = if self.config.close_session_txn {
+            let size_max = self.size_max.min(self.config.field_size_max);
+            shorten(&mut paths, size_max.saturating_sub(CLOSE_OVERHEAD));
             Txn::encode_paths(&mut raw, &paths);
             Strings::decode(&mut Reader::new(&raw)).expect("written above")
         } else {
@@ -28,16 +30,44 @@ impl Preparation<'_> {
 
     /// The session's ephemeral znodes once all pending changes are applied, with siblings in name
     /// order.
-    fn ephemerals(&self, session: SessionId) -> Vec<String> {
-        let mut paths: sorted::SortedSet<String> = self.tree.ephemerals(session).collect();
-        for (path, node) in self.changes.iter() {
-            let owner = node.map(|node| self.config.owners.kind(node.stat.ephemeral_owner));
-            if owner == Some(OwnerKind::Ephemeral(session)) {
-                paths.insert(path.to_owned());
-            } else {
-                paths.remove(path); // it will be deleted, or have another owner
-            }
-        }
-        paths.into_iter().collect()
+    fn ephemerals(&self) -> Vec<String> {
+        let mut paths: Vec<String> = self.tree.ephemerals(self.session).collect();
+        paths.extend(self.changes.ephemerals_created(self.session).map(str::to_owned));
+        // A pending change may delete the znode, or replace it with one that has another owner.
+        paths.retain(|path| {
+            self.changes.pending(path).is_none_or(|node| {
+                let owner = node.map(|node| self.config.owners.kind(node.stat.ephemeral_owner));
+                owner == Some(OwnerKind::Ephemeral(self.session))
+            })
+        });
+        paths.sort_unstable();
+        paths.dedup();
+        paths
     }
 }
+
+/// Drops paths until the encoded list has at most `size_max` bytes.
+///
+/// The session still ends in one transaction, because every server deletes all of a session's
+/// znodes, listed or not. The list exists for a replay onto a fuzzy snapshot, which must update the
+/// parents of znodes that the snapshot lacks. One path for each parent is enough for that. Our own
+/// snapshots need no list at all, because they keep the znodes that the list omits.
+fn shorten(paths: &mut Vec<String>, size_max: usize) {
+    let encoded_size = |path: &String| 4 + path.len();
+    if paths.iter().map(encoded_size).sum::<usize>() <= size_max {
+        return;
+    }
+    let (mut parents, mut room) = (SortedSet::new(), size_max);
+    paths.retain(|path| {
+        let parent = wire::parent_and_name(path).map_or("", |(parent, _)| parent);
+        let stays = encoded_size(path) <= room && !parents.contains(parent);
+        if stays {
+            room -= encoded_size(path);
+            parents.insert(parent.to_owned());
+        }
+        stays
+    });
+}
+
+/// The size of the transaction without its paths: the header, the count and the digest.
+const CLOSE_OVERHEAD: usize = 48;

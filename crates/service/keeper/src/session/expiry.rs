@@ -234,14 +234,26 @@ impl Expiry {
     pub fn expired(
         &mut self,
         now: Time,
+        last_heard: impl FnMut(ConnectionId) -> Option<Time>,
+    ) -> Vec<(SessionId, Duration)> {
+        self.expired_while(now, last_heard, |_| true)
+    }
+
+    /// Like [`Expiry::expired`], but stops after a session for which `wants_more` returns false.
+    /// The remaining sessions stay due.
+    pub(crate) fn expired_while(
+        &mut self,
+        now: Time,
         mut last_heard: impl FnMut(ConnectionId) -> Option<Time>,
+        mut wants_more: impl FnMut(SessionId) -> bool,
     ) -> Vec<(SessionId, Duration)> {
         let mut expired = Vec::new();
         while let Some(entry) = self.buckets.first_entry()
             && Time::from_millis(entry.key() * self.tick_ms) <= now
         {
             let due = *entry.key();
-            for session in entry.remove() {
+            let mut sessions = entry.remove();
+            while let Some(session) = sessions.pop_first() {
                 let Some(liveness) = self.sessions.get_mut(&session) else { continue };
                 let heard = liveness.connection.map(&mut last_heard);
                 if let Some(Some(heard)) = heard {
@@ -264,6 +276,10 @@ impl Expiry {
                 } else {
                     liveness.closing = true;
                     expired.push((session, liveness.timeout));
+                    if !wants_more(session) {
+                        self.buckets.extend((!sessions.is_empty()).then_some((due, sessions)));
+                        return expired;
+                    }
                 }
             }
         }

@@ -21,14 +21,14 @@ use wire::{ErrorCode, OpCode};
 const OK: i32 = 0;
 
 /// The members, and the total order of their requests.
-struct Ring {
+pub(super) struct Ring {
     members: Vec<Fixture>,
     /// The ordered requests with their proposers. The first request has zxid 1.
     order: Vec<(usize, Context, Bytes)>,
 }
 
 impl Ring {
-    fn new() -> Ring {
+    pub(super) fn new() -> Ring {
         Ring::with(|_| {})
     }
 

@@ -6,7 +6,7 @@ use crate::contract::Output;
 use crate::packets::packets;
 use crate::shared::Shared;
 use base::{Lsn, Time, Zxid};
-use broadcast::{Decision, LinkId, Order, Record, View};
+use broadcast::{Decision, LinkId, Order, Record, Refusal, View};
 use bytes::Bytes;
 use keeper::{Message, Outgoing};
 use trace::{Ensemble, Event, Notice};
@@ -66,10 +66,15 @@ impl<S: Shared> Member<S> {
                     self.mark_if_diverged(out);
                 }
             }
-            broadcast::Output::Outcome { decision, .. } => {
-                let (Decision::Rejected(_) | Decision::Unknown) = decision;
+            broadcast::Output::Outcome { decision: Decision::Rejected(Refusal::Full), .. } => {
+                // The engine would keep leading while the service is silent, so that no member
+                // could write. Stopping lets the others elect a leader.
                 self.keeper.become_silent();
+                let reason = "the engine refused a transaction as too large: its limits must be \
+                              above those of the service";
+                out.push(Output::Fatal { reason: reason.to_owned() });
             }
+            broadcast::Output::Outcome { .. } => self.keeper.become_silent(),
             broadcast::Output::ReadReady { context, at_least } => {
                 self.gated.push_back(Gated::Read { context, at_least });
             }
@@ -215,16 +220,17 @@ impl<S: Shared> Member<S> {
 
     /// Counts the transactions that are logged. Returns whether a snapshot is due after them.
     fn logged(&mut self, record: &Record) -> bool {
-        let (checkpoint, mut is_due) = (&mut self.checkpoint, false);
+        let (checkpoint, backlog, mut is_due) = (&mut self.checkpoint, &mut self.backlog, false);
         let mut count = |_, item: &[u8]| {
-            is_due |= checkpoint.logged(u64::try_from(item.len()).unwrap_or(u64::MAX));
+            is_due |= checkpoint.logged(item.len() as u64);
+            backlog.logged(item.len() as u64);
         };
         if let Record::Entry { at, item } = record {
             count(*at, item);
         } else if let Record::Slot(slot) = record {
             self.engine.each_item(slot, &mut count);
         }
-        is_due
+        is_due || self.backlog.needs_snapshot()
     }
 
     /// Asks the host to persist a configuration from a log entry, for operators and for the next
@@ -266,7 +272,12 @@ impl<S: Shared> Member<S> {
             return;
         }
         self.snapshot_wanted = false;
-        let began = self.snapshots.begin(now);
+        let is_urgent = self.backlog.needs_snapshot();
+        let began =
+            if is_urgent { self.snapshots.begin_at_once(now) } else { self.snapshots.begin(now) };
+        if began {
+            self.backlog.snapshot_began();
+        }
         let skipped = Output::Event(Event::SnapshotSkipped);
         out.push(if began { Output::TakeSnapshot } else { skipped });
     }

@@ -184,6 +184,7 @@ impl<S: Shared> Member<S> {
             && self.snapshots.begin_at_once(now)
         {
             installing.begun = true;
+            self.backlog.snapshot_began();
             out.push(Output::BeginInstall { at: installing.at });
             out.push(Output::TakeSnapshot);
         }
@@ -202,6 +203,7 @@ impl<S: Shared> Member<S> {
     /// Handles a completed snapshot, either an ordinary one or that of a received tree.
     pub(super) fn snapshot_taken(&mut self, now: Time, zxid: Zxid, out: &mut Vec<Output>) {
         self.snapshots.end(now);
+        self.backlog.snapshot_taken();
         self.events.push(Event::SnapshotTaken { zxid });
         let Some(Installing { link, at, rest, .. }) =
             self.transfer.installing.take_if(|installing| installing.begun)
@@ -227,6 +229,7 @@ impl<S: Shared> Member<S> {
         out: &mut Vec<Output>,
     ) {
         self.snapshots.end(now);
+        self.backlog.snapshot_failed();
         self.events.push(Event::SnapshotFailed { zxid, reason: reason.clone() });
         match self.transfer.installing.take_if(|installing| installing.begun) {
             Some(Installing { link, .. }) => {
@@ -261,6 +264,7 @@ impl<S: Shared> Member<S> {
         if !self.settled {
             Began::Unsettled
         } else if self.snapshots.begin_at_once(now) {
+            self.backlog.snapshot_began();
             Began::Yes
         } else {
             Began::Busy

@@ -68,6 +68,8 @@ pub(super) fn limits(settings: &Settings, ensemble: &Ensemble) -> Limits {
         frame_size_max: defaults.frame_size_max.max(item_size_max),
         recent_entries: usize::try_from(settings.config.storage.commit_log_txns)
             .unwrap_or(defaults.recent_entries),
+        recent_bytes: settings.recent_bytes(),
+        inflight_bytes_max: settings.recent_bytes().max(defaults.append_size_max),
         ..defaults
     }
 }

@@ -1,6 +1,6 @@
 //! Builds the ZAB configuration.
 
-use crate::settings::{RECENT_BYTES_MAX, Settings, bytes};
+use crate::settings::{Settings, bytes};
 use config::Ensemble;
 use zab::{Config, Limits, ReadLogLimit};
 
@@ -35,7 +35,7 @@ fn limits(settings: &Settings, ensemble: &Ensemble) -> Limits {
         connect_retry: times.learner_connect_retry,
         opening: times.election_opening,
         recent_entries: bytes(storage.commit_log_txns),
-        recent_bytes: RECENT_BYTES_MAX,
+        recent_bytes: settings.recent_bytes(),
         packet_size_max,
         force_snapshot: ensemble.force_snapshot,
         read_log,

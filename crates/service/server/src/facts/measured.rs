@@ -89,6 +89,8 @@ impl Facts {
             watch_count,
             ephemerals_count: count(tree.ephemerals_count()),
             approximate_data_size: i64::try_from(tree.approximate_data_size()).unwrap_or(i64::MAX),
+            tree_bytes: Some(count(tree.memory())),
+            max_tree_bytes: Some(count(self.service.settings.write_limits().tree_bytes)),
             uptime: self.uptime_ms(),
             open_file_descriptor_count: open,
             max_file_descriptor_count: max,

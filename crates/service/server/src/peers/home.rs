@@ -33,6 +33,8 @@ pub(crate) struct PeerSettings {
     /// The options of the datagram port, except its address; `None` if the engine sends no
     /// datagrams.
     pub(crate) udp: Option<datagrams::Options>,
+    /// The share of the memory budget for the send queue of a link, if there is a budget.
+    pub(crate) queue_bytes: Option<usize>,
 }
 
 /// A link event, or the result of a disk read. The inbox keeps them in order.

@@ -65,6 +65,12 @@ impl Link {
         Link { id, channel, socket, state, unhandled, is_paced }
     }
 
+    /// Limits the send queue to a share of the memory budget.
+    pub(super) fn with_budget(self, bytes: Option<usize>) -> Link {
+        lock(&self.state).outgoing.budget = bytes;
+        self
+    }
+
     pub(super) fn socket(&self) -> &Socket {
         &self.socket
     }

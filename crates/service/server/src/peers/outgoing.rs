@@ -19,6 +19,8 @@ pub(super) struct Outgoing {
     /// Whether a large batch or a source was added since the queue was last empty. If so, a higher
     /// size limit applies.
     has_bulk: bool,
+    /// Lowers the size limit on a server with little memory.
+    pub(super) budget: Option<usize>,
     /// For each `Mark` that has reached the front of the queue, how long the frames before it
     /// waited.
     waits: Vec<Duration>,
@@ -65,7 +67,12 @@ impl Outgoing {
             self.pieces.push_back(Piece::Bytes(frame));
         }
         self.has_bulk |= self.size - before >= BULK_SIZE_MIN;
-        let max = if self.has_bulk { BEHIND_BULK_SIZE_MAX } else { SIZE_MAX };
+        let budget = self.budget.unwrap_or(usize::MAX);
+        let max = if self.has_bulk {
+            BEHIND_BULK_SIZE_MAX.min(budget.saturating_mul(2))
+        } else {
+            SIZE_MAX.min(budget)
+        };
         if self.size > max { Err(self.size) } else { Ok(()) }
     }
 

@@ -98,7 +98,7 @@ enum End {
 pub(super) fn start(home: &Arc<LinkContext>, place: &WorkerRuntime, made: NewConnection) {
     let NewConnection { id, channel, opened: Opened { socket, reader, unread }, logs_in, seat } =
         made;
-    let link = Arc::new(Link::new(id, channel, socket));
+    let link = Arc::new(Link::new(id, channel, socket).with_budget(home.settings.queue_bytes));
     if logs_in.is_some() {
         link.hold();
     }

@@ -146,6 +146,12 @@ impl<'a> Writer<'a> {
     fn send_some<'s>(&mut self, steps: &'s [Step]) -> Result<&'s [Step], Lost> {
         let (batch, rest) = steps.split_at(batch_len(steps, BATCH_STEPS_MAX, BATCH_SIZE_MAX));
         let (op, body) = encode(batch);
+        // No client could send this much, and the leader would close the link that forwards it.
+        if body.len() + FORWARDING_OVERHEAD > self.service.settings.keeper.field_size_max {
+            let (path, err) = (batch[0].path().to_owned(), ErrorCode::BadArguments.number());
+            self.troubles.push(RejectedStep { path, err });
+            return Ok(rest);
+        }
         self.session.send(op, &body)?;
         self.under_way.push_back((op, batch.to_vec()));
         self.requests += 1;
@@ -213,7 +219,17 @@ impl fmt::Display for RejectedStep {
         let RejectedStep { path, err } = self;
         match ErrorCode::from_number(*err) {
             Some(ErrorCode::InvalidAcl) => {
-                write!(f, "{path}: the leader does not know the scheme of an identity in its ACL")
+                write!(
+                    f,
+                    "{path}: its ACL exceeds quorate.maxAclBytes, or the leader does not know the \
+                     scheme of an identity in its ACL"
+                )
+            }
+            Some(ErrorCode::BadArguments) => {
+                write!(f, "{path}: it is larger than jute.maxbuffer allows")
+            }
+            Some(ErrorCode::QuotaExceeded) => {
+                write!(f, "{path}: QuotaExceeded, by a quota or by quorate.maxTreeBytes")
             }
             Some(code) => write!(f, "{path}: {code:?}"),
             None => write!(f, "{path}: error {err}"),
@@ -232,6 +248,8 @@ fn encoded_root() -> Vec<u8> {
 const BATCH_STEPS_MAX: usize = 256;
 /// The maximum size of a request in bytes, unless a single znode is larger.
 const BATCH_SIZE_MAX: usize = 128 << 10;
+/// The bytes that a forwarded request has besides its body.
+const FORWARDING_OVERHEAD: usize = 16;
 /// The maximum pause between two requests. The pause is capped because on a slow disk a restore is
 /// already slow.
 const REST_MAX: Duration = Duration::from_millis(20);

@@ -1,16 +1,22 @@
-//! Checks that there is enough memory for a snapshot's tree in addition to the live tree.
+//! Checks that a snapshot's tree is within the limit for trees, and that there is enough memory for
+//! it in addition to the live tree.
 
 use super::RestoreError;
 use crate::environment::kib;
 use std::path::Path;
 use storage::{Compression, Error, SnapshotItem, SnapshotReader, StdDisk};
+use tree::{NODE_MEMORY, acl_memory};
 
 /// Scans a snapshot without keeping its data, and compares the memory that its tree would need with
-/// the available memory.
+/// `tree_bytes_max` and with the available memory.
 ///
 /// # Errors
-/// If there is not enough memory, or the snapshot cannot be read.
-pub(super) fn check(file: &Path, compression: Compression) -> Result<(), RestoreError> {
+/// If the tree is too large, or the snapshot cannot be read.
+pub(super) fn check(
+    file: &Path,
+    compression: Compression,
+    tree_bytes_max: usize,
+) -> Result<(), RestoreError> {
     let bad = |error: Error| {
         if let Error::Corrupt { offset, damage, .. } = error {
             return RestoreError::Bad(format!("damaged or truncated: {damage} at byte {offset}"));
@@ -21,8 +27,17 @@ pub(super) fn check(file: &Path, compression: Compression) -> Result<(), Restore
     let mut needed = 0;
     while let Some(item) = reader.next_item().map_err(bad)? {
         if let SnapshotItem::Node(node) = item {
-            needed += node.path.len() + node.data.map_or(0, <[u8]>::len) + NODE_SIZE;
+            needed += node.path.len() + node.data.map_or(0, <[u8]>::len) + NODE_MEMORY;
+        } else if let SnapshotItem::Acl(_, acl) = item {
+            needed += acl_memory(acl.len(), acl.encoded_size());
         }
+    }
+    // A full tree is slightly above the limit, and its snapshot must remain restorable.
+    if needed > tree_bytes_max.saturating_add(tree_bytes_max / 8) {
+        return Err(RestoreError::Bad(format!(
+            "its tree needs {needed} bytes of memory, but quorate.maxTreeBytes is {tree_bytes_max}: \
+             give the servers more memory, or raise that limit"
+        )));
     }
     let available = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
     let Some(available) = kib(&available, "MemAvailable:") else { return Ok(()) };
@@ -32,6 +47,3 @@ pub(super) fn check(file: &Path, compression: Compression) -> Result<(), Restore
     }
     Err(RestoreError::Memory { needed: needed >> 10, available: available >> 10 })
 }
-
-/// An upper bound for the memory of a znode, excluding its path and data, in bytes.
-const NODE_SIZE: usize = 160;

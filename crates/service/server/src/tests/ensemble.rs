@@ -2,6 +2,7 @@
 //! serves, and how it treats non-members on the peer ports.
 
 mod ring;
+mod sizes;
 
 use super::client::{Client, word};
 use super::{member_config, options};

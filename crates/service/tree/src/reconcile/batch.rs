@@ -2,9 +2,8 @@
 
 use crate::reconcile::Step;
 
-/// The bytes that a step takes in a request besides its path and data. They hold an ACL and numeric
-/// fields.
-const STEP_SIZE: usize = 128;
+/// The bytes that a step takes in a request besides its path, data and ACL, at most.
+const STEP_SIZE: usize = 64;
 
 /// How many of the next steps fit into one request within these limits; at least one. ACL changes
 /// are sent individually, because ZooKeeper does not allow them in a multi.
@@ -18,7 +17,7 @@ pub fn batch_len(steps: &[Step], steps_max: usize, size_max: usize) -> usize {
     }
     let mut size = 0;
     let fits = steps.iter().take(steps_max).take_while(|step| {
-        size += size_of(step);
+        size += request_size(step);
         size <= size_max && !matches!(step, Step::SetAcl { .. })
     });
     let len = fits.count().max(1);
@@ -33,11 +32,17 @@ pub fn batch_len(steps: &[Step], steps_max: usize, size_max: usize) -> usize {
     if is_pair(len) { len + 1 } else { len }
 }
 
-/// The approximate size of a step in a request, in bytes.
-fn size_of(step: &Step) -> usize {
+/// An upper bound for the size of a step in a request, in bytes.
+#[must_use]
+pub fn request_size(step: &Step) -> usize {
     let data = match step {
         Step::Create { data, .. } | Step::Set { data, .. } => data.as_ref().map_or(0, |d| d.len()),
         Step::Delete { .. } | Step::SetAcl { .. } => 0,
     };
-    step.path().len() + data + STEP_SIZE
+    let acl = match step {
+        Step::Create { acl, .. } | Step::SetAcl { acl, .. } => &acl[..],
+        Step::Set { .. } | Step::Delete { .. } => &[],
+    };
+    let entries = acl.iter().map(|entry| 12 + entry.id.scheme.len() + entry.id.id.len());
+    step.path().len() + data + entries.sum::<usize>() + STEP_SIZE
 }

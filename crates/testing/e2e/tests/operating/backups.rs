@@ -207,6 +207,32 @@ fn a_backup_goes_through_a_pipe() -> Result<()> {
     Ok(())
 }
 
+#[test]
+fn largest_znode_and_long_acls_can_be_restored() -> Result<()> {
+    use e2e::program::{Request, Value};
+    let start = || Server::start(Kind::QUORATE, config());
+    let (from, to, scratch) = (start()?, start()?, tempfile::tempdir()?);
+    let acl: Vec<String> = (0..150).map(|n| format!("digest:user{n:030}:hash:r")).collect();
+    let create = |n| format!("create /app/{n} data world:anyone:cdrwa,{}\n", acl.join(","));
+    play(from.address(), &format!("create /app\n{}", String::from_iter((0..200).map(create))))?;
+    let file = scratch.path().join("backup").display().to_string();
+    // The first round creates the large znode, and the second replaces its data.
+    for byte in [1, 2] {
+        let largest = Value::Bytes(vec![byte; 0xf_ffff - 24]);
+        Client::open(from.address())?.perform(Request::set_data("/app", largest, -1))?;
+        run("backup", &[&file, "--server", &from.address().to_string()], "")?;
+        run(
+            "restore",
+            &[&file, "--server", &to.address().to_string(), "--path", "/app", "--yes"],
+            "",
+        )?;
+        let [wanted, restored] = [see(from.address())?, see(to.address())?];
+        ensure!(wanted.len() == restored.len() && wanted["/app"].data == restored["/app"].data);
+        std::fs::remove_file(&file)?;
+    }
+    Ok(())
+}
+
 /// Takes a backup through the admin server of one kind of server, and starts the other kind from
 /// it.
 fn backup_over_http(from: Kind, to: Kind) -> Result<()> {

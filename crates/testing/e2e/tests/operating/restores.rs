@@ -130,6 +130,18 @@ fn one_post_restores_an_ensemble_over_zab() -> Result<()> {
 }
 
 #[test]
+fn restore_of_many_long_acls_fits_the_log() -> Result<()> {
+    let (mut ensemble, admin) = ensemble(&[Kind::QUORATE, Kind::QUORATE, Kind::QUORATE])?;
+    ensemble.start_all()?;
+    let entry = |n| Acl { perms: 1, id: Id::new("digest", format!("user{n:060}:hash")) };
+    let list: Vec<Acl> = Acl::open().into_iter().chain((0..150).map(entry)).collect();
+    let lists: Vec<_> = (1..=600).map(|id| (id, list.clone())).collect();
+    restore(admin[0], &snapshot(0, &lists)?)?;
+    ensure!(see(&ensemble, 2)?.keys().filter(|path| path.starts_with("/list-")).count() == 1200);
+    Ok(())
+}
+
+#[test]
 fn one_post_restores_an_ensemble_over_raft() -> Result<()> {
     restores(Kind::RAFT)
 }

@@ -8,15 +8,17 @@
 use crate::backup::progress::Progress;
 use crate::connect::about;
 use anyhow::Result;
-use quorate_client::{Call, Client, Error, Mode, OpResult, Stat, Transaction};
+use quorate_client::{Bytes, Call, Client, Created, Error, Mode, OpResult, Stat, Transaction};
 use std::collections::VecDeque;
 use std::time::Duration;
-use tree::reconcile::{Step, batch_len};
+use tree::reconcile::{Step, batch_len, request_size};
 use wire::OwnerKind;
 
 /// The maximum number of changes and of bytes in one request. Servers accept 1 MiB by default.
 const BATCH_STEPS_MAX: usize = 1000;
 const BATCH_SIZE_MAX: usize = 512 << 10;
+/// The default of `jute.maxbuffer`.
+const FRAME_SIZE_MAX: usize = 0xf_ffff;
 /// The maximum number of requests in flight.
 const WINDOW: usize = 8;
 
@@ -32,7 +34,9 @@ pub(crate) enum Outcome {
 
 enum Sent<'a> {
     Batch(&'a [Step], Call<Vec<OpResult>>),
-    List(&'a Step, Call<Stat>),
+    Single(&'a Step, Call<Stat>),
+    /// A create without data, and the write of that data.
+    Split(&'a Step, Call<Created>, Call<Stat>),
 }
 
 /// Applies all steps in order.
@@ -52,7 +56,11 @@ pub(crate) async fn apply(client: &Client, steps: &[Step], progress: &Progress) 
             Some(Sent::Batch(batch, call)) => {
                 (batch.len(), call.await.map(drop).map_err(|error| blame(error, batch)))
             }
-            Some(Sent::List(step, call)) => {
+            Some(Sent::Split(step, create, set)) => {
+                let created = create.await.map(drop);
+                (1, created.and(set.await.map(drop)).map_err(|error| (error, step)))
+            }
+            Some(Sent::Single(step, call)) => {
                 (1, call.await.map(drop).map_err(|error| (error, step)))
             }
         };
@@ -77,7 +85,21 @@ fn mode(kind: OwnerKind) -> Mode {
 
 fn send<'a>(client: &Client, batch: &'a [Step]) -> Sent<'a> {
     if let [step @ Step::SetAcl { path, acl, version }] = batch {
-        return Sent::List(step, client.set_acl(path, acl.clone(), Some(*version)));
+        return Sent::Single(step, client.set_acl(path, acl.clone(), Some(*version)));
+    }
+    // The largest data that a server accepts fits only a plain setData, without an ACL or a multi.
+    if let [step] = batch
+        && request_size(step) > FRAME_SIZE_MAX
+    {
+        if let Step::Set { path, data: Some(data), version } = step {
+            return Sent::Single(step, client.set(path, data.clone(), Some(*version)));
+        }
+        if let Step::Create { path, data: Some(data), acl, kind } = step
+            && data.len() < FRAME_SIZE_MAX
+        {
+            let create = client.create(path, Bytes::new()).mode(mode(*kind)).acl(acl.clone());
+            return Sent::Split(step, create.send(), client.set(path, data.clone(), Some(0)));
+        }
     }
     let mut transaction = Transaction::new();
     for step in batch {

@@ -1,0 +1,206 @@
+//! Estimates what a write costs, from the request and the current tree, without expanding it.
+//!
+//! The writes in flight may change whether this write succeeds, so the estimate assumes that it
+//! does. A write that is malformed costs nothing, and fails later with its own error.
+
+use super::{Admission, FailedOp, Limit, Violation, Write};
+use crate::Config;
+use crate::prepare::{SubRequest, read_multi};
+use jute::{Decode, Reader};
+use std::ops::{AddAssign, SubAssign};
+use tree::{NODE_MEMORY, Tree, acl_memory};
+use wire::{Acls, CreateMode, CreateRequest, DeleteRequest, OpCode, SetAclRequest, SetDataRequest};
+
+/// What a write adds, in bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Cost {
+    /// To the tree's memory.
+    pub(super) growth: usize,
+    /// To the ephemeral znodes of its session.
+    pub(super) ephemeral: usize,
+    /// To the work in flight, beyond the size of the request.
+    pub(super) extra_work: usize,
+}
+
+/// An upper bound for the growth that a write causes, and for the size of its transaction and of
+/// each of its ACLs. In the worst case the body consists of ACL entries, each of which is `auth`.
+#[inline]
+pub(super) fn upper_bound(Write { body, ids, .. }: Write<'_>) -> usize {
+    let expanded: usize = ids.iter().map(|id| acl_memory(1, id.scheme.len() + id.id.len())).sum();
+    TXN_OVERHEAD + body.len() * (GROWTH_PER_BYTE_MAX + expanded.div_ceil(AUTH_ENTRY_SIZE_MIN))
+}
+
+/// The check of one write.
+pub(super) struct Inspection<'a> {
+    pub(super) admission: &'a Admission,
+    pub(super) config: &'a Config,
+    pub(super) tree: &'a Tree,
+    pub(super) write: Write<'a>,
+}
+
+/// The sums over the operations of a request.
+struct Totals {
+    /// The cost, before `freed` is subtracted from its growth.
+    cost: Cost,
+    /// The memory of the znodes and data that the request deletes or replaces.
+    freed: usize,
+    /// An upper bound for the size of the transaction.
+    txn_size: usize,
+}
+
+impl Totals {
+    fn net(&self) -> Cost {
+        Cost { growth: self.cost.growth.saturating_sub(self.freed), ..self.cost }
+    }
+}
+
+impl Inspection<'_> {
+    /// Returns the cost of the write, or the first limit that it exceeds.
+    pub(super) fn run(&self) -> Result<Cost, Violation> {
+        let Write { op, body, .. } = self.write;
+        let mut reader = Reader::with_length_max(body, self.config.field_size_max);
+        let txn_size = TXN_OVERHEAD + body.len();
+        let mut totals = Totals { cost: Cost::default(), freed: 0, txn_size };
+        let added = if op == OpCode::Multi {
+            return self.multi(&read_multi(reader).unwrap_or_default(), totals);
+        } else if op == OpCode::SetAcl {
+            SetAclRequest::decode(&mut reader).map(|request| self.acl(request.acl, &mut totals))
+        } else if op == OpCode::SetData {
+            let request = SetDataRequest::decode(&mut reader);
+            request.map(|request| self.operation(&SubRequest::SetData(request), &mut totals))
+        } else if matches!(op, OpCode::Create | OpCode::Create2 | OpCode::CreateContainer) {
+            CreateRequest::decode(&mut reader).map(|request| self.create(&request, &mut totals))
+        } else if op == OpCode::CreateTtl {
+            CreateRequest::decode_ttl(&mut reader).map(|request| self.create(&request, &mut totals))
+        } else {
+            return Ok(Cost::default());
+        };
+        let checked = added.unwrap_or(Ok(())).and_then(|()| self.check(&totals));
+        checked.map(|()| totals.net()).map_err(|limit| Violation { limit, in_multi: None })
+    }
+
+    fn multi(&self, requests: &[SubRequest<'_>], mut totals: Totals) -> Result<Cost, Violation> {
+        if self.tree.memory() < self.admission.tree_ceiling() {
+            for request in requests {
+                if let SubRequest::Delete(DeleteRequest { path, .. }) = request
+                    && let Some(data) = self.existing(path)
+                {
+                    totals.freed += NODE_MEMORY + path.len() + data;
+                }
+            }
+        }
+        let count = u32::try_from(requests.len()).expect("counts are bounded by frames");
+        for (index, request) in (0..).zip(requests) {
+            let checked = self.operation(request, &mut totals).and_then(|()| self.check(&totals));
+            checked
+                .map_err(|limit| Violation { limit, in_multi: Some(FailedOp { index, count }) })?;
+        }
+        Ok(totals.net())
+    }
+
+    fn check(&self, totals: &Totals) -> Result<(), Limit> {
+        if totals.txn_size > self.admission.limits.transaction_bytes {
+            return Err(Limit::Transaction);
+        }
+        self.admission.exceeded(self.tree, self.write, totals.net()).map_or(Ok(()), Err)
+    }
+
+    fn operation(&self, request: &SubRequest<'_>, totals: &mut Totals) -> Result<(), Limit> {
+        match request {
+            SubRequest::Create(_, request) => return self.create(request, totals),
+            SubRequest::SetData(SetDataRequest { path, data, .. }) => {
+                totals.cost.growth += size(*data).saturating_sub(self.existing(path).unwrap_or(0));
+                self.recount(path, totals);
+            }
+            SubRequest::Delete(_) | SubRequest::Check(_) => {}
+        }
+        Ok(())
+    }
+
+    fn create(&self, request: &CreateRequest<'_>, totals: &mut Totals) -> Result<(), Limit> {
+        let Some(mode) = CreateMode::from_flags(request.flags) else { return Ok(()) };
+        let suffix = if mode.sequential { SEQUENCE_DIGITS } else { 0 };
+        let node = NODE_MEMORY + request.path.len() + suffix;
+        let growth_before = totals.cost.growth;
+        self.acl(request.acl, totals)?;
+        self.recount(&request.path, totals);
+        totals.txn_size += suffix;
+        totals.cost.ephemeral += if mode.ephemeral { node } else { 0 };
+        totals.cost.growth += node + size(request.data);
+        // Clients make sure that a znode exists by creating it, so they must get `NodeExists` even
+        // when the tree is full. Such a create succeeds only if an earlier delete frees the znode.
+        if !mode.sequential
+            && totals.freed == 0
+            && let Some(data) = self.existing(&request.path)
+        {
+            let has_other_acl = request.acl != Some(Acls::OPEN);
+            if !has_other_acl || self.tree.memory() < self.admission.tree_ceiling() {
+                totals.cost.growth = growth_before + size(request.data).saturating_sub(data);
+            }
+        }
+        Ok(())
+    }
+
+    /// The size of a znode's data, if the znode exists. Far from the tree's limit, the estimate is
+    /// not worth the lookup, and the result is `None`.
+    fn existing(&self, path: &str) -> Option<usize> {
+        let Admission { limits, reserved, .. } = self.admission;
+        let is_filling = self.tree.memory() + reserved.growth >= limits.tree_bytes / 2;
+        let node = is_filling.then(|| self.tree.find(path)).flatten()?;
+        Some(size(self.tree.data(node)))
+    }
+
+    fn acl(&self, acl: Option<Acls<'_>>, totals: &mut Totals) -> Result<(), Limit> {
+        let Some(acl) = acl.filter(|acl| *acl != Acls::OPEN) else { return Ok(()) };
+        let Ok(stored) = self.config.auth.measure_acl(acl, self.write.ids) else { return Ok(()) };
+        if stored.bytes > self.admission.limits.acl_bytes {
+            return Err(Limit::Acl);
+        }
+        let expansion = stored.bytes.saturating_sub(acl.encoded_size());
+        totals.txn_size += expansion;
+        totals.cost.extra_work += expansion;
+        totals.cost.growth += acl_memory(stored.entries, stored.bytes);
+        Ok(())
+    }
+
+    /// Adds the work of counting a subtree, if writing this znode makes the tree do that. One count
+    /// is always allowed, whatever the size of the subtree.
+    fn recount(&self, path: &str, totals: &mut Totals) {
+        let Some(top) = self.tree.recounted_by(path) else { return };
+        if self.tree.num_children(top) > 0 {
+            let work = self.tree.node_count() * RECOUNT_WORK_PER_NODE;
+            totals.cost.extra_work += work.min(self.admission.limits.extra_work_bytes / 2);
+        }
+    }
+}
+
+impl AddAssign for Cost {
+    fn add_assign(&mut self, other: Cost) {
+        self.growth += other.growth;
+        self.ephemeral += other.ephemeral;
+        self.extra_work += other.extra_work;
+    }
+}
+
+impl SubAssign for Cost {
+    fn sub_assign(&mut self, other: Cost) {
+        self.growth -= other.growth;
+        self.ephemeral -= other.ephemeral;
+        self.extra_work -= other.extra_work;
+    }
+}
+
+fn size(data: Option<&[u8]>) -> usize {
+    data.map_or(0, <[u8]>::len)
+}
+
+/// The most that a transaction has beyond its request: the header, the digest, and a few fields.
+const TXN_OVERHEAD: usize = 64;
+/// The densest request is a create with a short path and a short ACL that the tree does not have.
+const GROWTH_PER_BYTE_MAX: usize = 24;
+/// The encoded size of an ACL entry with the scheme `auth` and an empty id.
+const AUTH_ENTRY_SIZE_MIN: usize = 16;
+/// The length of the number in the name of a sequential znode.
+const SEQUENCE_DIGITS: usize = 10;
+/// Visiting a znode takes about as long as processing this many bytes of a transaction.
+const RECOUNT_WORK_PER_NODE: usize = 8;

@@ -1,0 +1,266 @@
+//! Admission control: refuses a write that would exceed a limit, before it is proposed.
+//!
+//! One member decides about each write: the primary, or without a primary the client's own member.
+//! A primary logs the refusal like any other error, and an active member does not propose the
+//! write. The other members therefore never evaluate these limits, and cannot disagree.
+//!
+//! The tree does not show the writes that are in flight, so each admitted write reserves its cost
+//! until it is applied. Far from all limits, small writes are not even decoded: they draw an upper
+//! bound of their cost from a credit, which is reserved as a whole when it runs out.
+
+mod cost;
+mod limits;
+
+pub(crate) use limits::Limit;
+pub use limits::WriteLimits;
+
+use crate::Config;
+use base::SessionId;
+use cost::{Cost, Inspection};
+use memchr::memmem::Finder;
+use sorted::SortedMap;
+use std::collections::VecDeque;
+use tree::{EphemeralUsage, NODE_MEMORY, Tree};
+use wire::{ErrorCode, Id, OpCode};
+
+/// The costs of the writes that one member has admitted.
+#[derive(Debug)]
+pub(crate) struct Admission {
+    limits: WriteLimits,
+    /// The costs of admitted writes that may not be applied yet, oldest first.
+    reservations: VecDeque<Reservation>,
+    /// The sum of the reservations.
+    reserved: Cost,
+    /// The part of `reserved.ephemeral` that each session has caused.
+    reserved_ephemerals: SortedMap<SessionId, usize>,
+    /// How many bytes small writes may still add without a check.
+    credit: usize,
+    /// The credit when it was last renewed.
+    granted: usize,
+    /// The largest upper bound with which a write counts as small.
+    small_max: usize,
+    quota_paths: Finder<'static>,
+}
+
+#[derive(Debug)]
+struct Reservation {
+    /// The position of the last proposal that the reservation covers.
+    position: u64,
+    /// [`SessionId::NONE`] for used credit.
+    session: SessionId,
+    cost: Cost,
+}
+
+/// A client's write.
+#[derive(Clone, Copy)]
+pub(crate) struct Write<'a> {
+    pub(crate) session: SessionId,
+    pub(crate) op: OpCode,
+    pub(crate) body: &'a [u8],
+    pub(crate) ids: &'a [Id],
+}
+
+/// How far a member's proposals have come. Positions increase with each proposal.
+#[derive(Clone, Copy)]
+pub(crate) struct Progress {
+    /// The position of the last proposal.
+    pub(crate) proposed: u64,
+    /// The tree contains the proposals up to this position.
+    pub(crate) applied: u64,
+}
+
+/// Why a write is refused.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Violation {
+    pub(crate) limit: Limit,
+    /// In a multi, the operation that exceeds the limit.
+    pub(crate) in_multi: Option<FailedOp>,
+}
+
+/// The operation at which a multi fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct FailedOp {
+    pub(crate) index: u32,
+    /// The number of operations in the multi.
+    pub(crate) count: u32,
+}
+
+impl FailedOp {
+    /// The result of each operation, as in any failed multi.
+    pub(crate) fn results(self, error: ErrorCode) -> impl Iterator<Item = ErrorCode> {
+        (0..self.count).map(move |index| match index.cmp(&self.index) {
+            std::cmp::Ordering::Less => ErrorCode::Ok,
+            std::cmp::Ordering::Equal => error,
+            std::cmp::Ordering::Greater => ErrorCode::RuntimeInconsistency,
+        })
+    }
+}
+
+impl Admission {
+    pub(crate) fn new(limits: WriteLimits) -> Admission {
+        Admission {
+            limits,
+            reservations: VecDeque::new(),
+            reserved: Cost::default(),
+            reserved_ephemerals: SortedMap::new(),
+            credit: 0,
+            granted: 0,
+            small_max: SMALL_BOUND_MAX
+                .min(limits.acl_bytes)
+                .min(limits.transaction_bytes)
+                // The extra work of small writes is not reserved, so it must be negligible.
+                .min(limits.extra_work_bytes / 64),
+            quota_paths: Finder::new(tree::QUOTA_ROOT),
+        }
+    }
+
+    pub(crate) fn limits(&self) -> &WriteLimits {
+        &self.limits
+    }
+
+    /// Admits a write on credit, if it is too small to come near any limit. Otherwise the caller
+    /// must [`Admission::check`] it.
+    #[inline]
+    pub(crate) fn admit_on_credit(&mut self, write: Write<'_>) -> bool {
+        let bound = cost::upper_bound(write);
+        let is_small = bound <= self.credit.min(self.small_max) && !self.may_set_quota(write);
+        if is_small {
+            self.credit -= bound;
+        }
+        is_small
+    }
+
+    #[inline]
+    fn may_set_quota(&self, Write { op, body, .. }: Write<'_>) -> bool {
+        if op == OpCode::Multi {
+            return self.quota_paths.find(body).is_some();
+        }
+        // Every other write that has a path begins with the length of that path.
+        body.get(4..).is_some_and(|path| path.starts_with(tree::QUOTA_ROOT.as_bytes()))
+    }
+
+    /// Withdraws the credit if writes that other members admitted have filled the tree.
+    #[inline]
+    pub(crate) fn review_credit(&mut self, tree: &Tree) {
+        if tree.memory() > self.limits.tree_bytes / 2 {
+            self.granted -= std::mem::take(&mut self.credit);
+        }
+    }
+
+    /// Checks a write against all limits, and reserves its cost. The write must become the next
+    /// proposal.
+    ///
+    /// # Errors
+    /// The limit that the write exceeds.
+    #[inline(never)]
+    pub(crate) fn check(
+        &mut self,
+        write: Write<'_>,
+        config: &Config,
+        tree: &Tree,
+        progress: Progress,
+    ) -> Result<(), Violation> {
+        let used = self.granted - self.credit;
+        let cost = Cost { growth: used, ephemeral: used, ..Cost::default() };
+        self.reserve(progress.proposed, SessionId::NONE, cost);
+        self.release(progress.applied);
+        let outcome = Inspection { admission: self, config, tree, write }.run();
+        if let Ok(cost) = outcome {
+            self.reserve(progress.proposed + 1, write.session, cost);
+        }
+        self.granted = self.headroom(tree).min(CREDIT_MAX);
+        self.credit = self.granted;
+        outcome.map(drop)
+    }
+
+    /// How much the tree can grow before it reaches half of any limit. Credit stops there, so that
+    /// the generous bounds of small writes cause no refusals.
+    fn headroom(&self, tree: &Tree) -> usize {
+        let WriteLimits { tree_bytes, session_ephemeral_bytes, ephemeral_bytes, .. } = self.limits;
+        let ephemerals = memory_of(tree.total_ephemeral_usage().0) + self.reserved.ephemeral;
+        let of_ephemerals =
+            (session_ephemeral_bytes.min(ephemeral_bytes) / 2).saturating_sub(ephemerals);
+        (tree_bytes / 2).saturating_sub(tree.memory() + self.reserved.growth).min(of_ephemerals)
+    }
+
+    /// The limit that a write of this cost exceeds, if any.
+    fn exceeded(
+        &self,
+        tree: &Tree,
+        Write { session, op, .. }: Write<'_>,
+        cost: Cost,
+    ) -> Option<Limit> {
+        let (limits, reserved) = (&self.limits, self.reserved);
+        // Reservations are estimates. A small write ignores them, so that it is refused only while
+        // the tree is really full.
+        let pending = if cost.growth > SMALL_COST_MAX { reserved.growth } else { 0 };
+        // An operator must be able to lock out the client that has filled the tree.
+        let size_max = if op == OpCode::SetAcl { self.tree_ceiling() } else { limits.tree_bytes };
+        if cost.growth > 0 && tree.memory() + pending >= size_max {
+            return Some(Limit::Tree);
+        }
+        if cost.extra_work > SMALL_COST_MAX
+            && reserved.extra_work + cost.extra_work > limits.extra_work_bytes
+        {
+            return Some(Limit::ExtraWork);
+        }
+        if cost.ephemeral == 0 {
+            return None;
+        }
+        let own = memory_of(tree.ephemeral_usage(session))
+            + self.reserved_ephemerals.get(&session).copied().unwrap_or(0);
+        if own + cost.ephemeral > limits.session_ephemeral_bytes {
+            return Some(Limit::SessionEphemerals);
+        }
+        // At the limit for all sessions, only those with at least an average share are refused.
+        let (usage, sessions) = tree.total_ephemeral_usage();
+        let total = memory_of(usage);
+        (total >= limits.ephemeral_bytes && own >= total / sessions.max(1))
+            .then_some(Limit::Ephemerals)
+    }
+
+    /// The size up to which a full tree still accepts new ACLs, and writes that probably do not
+    /// grow it.
+    fn tree_ceiling(&self) -> usize {
+        self.limits.tree_bytes.saturating_add(self.limits.tree_bytes / 16)
+    }
+
+    fn reserve(&mut self, position: u64, session: SessionId, cost: Cost) {
+        if cost == Cost::default() {
+            return;
+        }
+        self.reserved += cost;
+        if cost.ephemeral > 0 {
+            *self.reserved_ephemerals.entry(session).or_default() += cost.ephemeral;
+        }
+        self.reservations.push_back(Reservation { position, session, cost });
+    }
+
+    fn release(&mut self, applied: u64) {
+        while let Some(Reservation { session, cost, .. }) =
+            self.reservations.pop_front_if(|reservation| reservation.position <= applied)
+        {
+            self.reserved -= cost;
+            if let Some(bytes) = self.reserved_ephemerals.get_mut(&session) {
+                *bytes -= cost.ephemeral;
+                if *bytes == 0 {
+                    self.reserved_ephemerals.remove(&session);
+                }
+            }
+        }
+    }
+}
+
+/// What ephemeral znodes count toward their limits. Their data does not count, because it adds
+/// nothing to the work of ending their session.
+pub(crate) fn memory_of(usage: EphemeralUsage) -> usize {
+    usage.bytes + usage.count * NODE_MEMORY
+}
+
+/// The credit is renewed after writes with this total bound, in bytes.
+const CREDIT_MAX: usize = 4 << 20;
+/// A write whose cost may be higher than this many bytes is always decoded and checked.
+const SMALL_BOUND_MAX: usize = 256 << 10;
+/// Costs up to this many bytes are not limited while in flight, because the limit on the number of
+/// requests in flight bounds their sum.
+const SMALL_COST_MAX: usize = 4 << 10;

@@ -1,0 +1,35 @@
+//! The limits that a host sets on a member, according to its memory.
+
+use super::Member;
+use crate::backlog::LogBacklog;
+use crate::shared::Shared;
+use broadcast::Log;
+use keeper::WriteLimits;
+
+impl<S: Shared> Member<S> {
+    /// Sets the limits on the writes that this member proposes. Call it before the first input.
+    pub fn set_write_limits(&mut self, limits: WriteLimits) {
+        self.keeper.set_write_limits(limits);
+    }
+
+    /// Limits the bytes of log that no snapshot covers, which [`crate::recover_slots`] loads into
+    /// memory. The member takes a snapshot at half the limit. The host must enforce the limit
+    /// itself: see [`Member::is_log_full`]. By default there is no limit.
+    pub fn limit_log(&mut self, bytes_max: u64) {
+        self.backlog.bytes_max = bytes_max;
+    }
+
+    /// Whether the host should delay large writes until the snapshot in progress is complete.
+    #[must_use]
+    pub fn is_log_full(&self) -> bool {
+        self.backlog.is_full()
+    }
+}
+
+/// The backlog of a member that starts with this log.
+pub(super) fn backlog_of(log: &Log) -> LogBacklog {
+    let mut backlog = LogBacklog::new();
+    let items = log.slots.iter().flat_map(|slot| slot.entries());
+    items.for_each(|(_, item)| backlog.logged(item.len() as u64));
+    backlog
+}

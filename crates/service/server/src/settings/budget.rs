@@ -1,0 +1,86 @@
+//! Derives the limits on writes and on the log from the configuration and the memory budget.
+
+use super::Settings;
+use broadcast::Store;
+use keeper::WriteLimits;
+
+impl Settings {
+    pub(crate) fn write_limits(&self) -> WriteLimits {
+        let configured = &self.config.limits.writes;
+        let or = |value: Option<u64>, default: usize| {
+            value.map_or(default, |value| usize::try_from(value).unwrap_or(usize::MAX))
+        };
+        let mut limits = WriteLimits::of(&self.keeper);
+        if self.has_journal() {
+            limits.transaction_bytes = limits.transaction_bytes.min(JOURNAL_ITEM_BYTES_MAX);
+        }
+        limits.acl_bytes = or(Some(configured.acl_bytes), 0);
+        limits.tree_bytes = or(configured.tree_bytes, self.memory.tree().min(TREE_BYTES_MAX));
+        let of_session = (limits.tree_bytes / 10).clamp(EPHEMERAL_BYTES_MIN, EPHEMERAL_BYTES_MAX);
+        limits.session_ephemeral_bytes = or(configured.session_ephemeral_bytes, of_session);
+        limits.ephemeral_bytes = or(configured.ephemeral_bytes, limits.tree_bytes / 2);
+        let extra_work = (self.memory.log() / 4).min(EXTRA_WORK_BYTES_MAX);
+        limits.extra_work_bytes =
+            or(configured.extra_work_bytes, extra_work.max(limits.transaction_bytes));
+        limits
+    }
+
+    /// How many bytes of committed entries stay in memory for members that lag. While a member
+    /// catches up, four times as many may stay.
+    pub(crate) fn recent_bytes(&self) -> usize {
+        (self.memory.log() / 4).min(RECENT_BYTES_MAX)
+    }
+
+    /// How many bytes the budget allows to be queued for another member. The largest transactions
+    /// always fit.
+    pub(crate) fn peer_queue_bytes(&self) -> usize {
+        self.memory.log().max(self.keeper.field_size_max.saturating_mul(8))
+    }
+
+    /// How much log a member may have to hold in memory at its next start; `None` if it replays its
+    /// log without keeping it. A starting member has no clients, so it can use their shares.
+    pub(crate) fn startup_log_bytes(&self) -> Option<usize> {
+        self.has_journal().then(|| self.memory.log() + self.memory.watches())
+    }
+
+    fn has_journal(&self) -> bool {
+        self.engine().capabilities().store == Store::Journal
+    }
+}
+
+/// The largest transaction in a journal's record, which also has the engine's own fields.
+const JOURNAL_ITEM_BYTES_MAX: usize = storage::journal::RECORD_SIZE_MAX - (4 << 20);
+/// The tree can address 32 GiB of short names and data.
+const TREE_BYTES_MAX: usize = 28 << 30;
+/// Twice what ZooKeeper can delete when a session ends.
+const EPHEMERAL_BYTES_MIN: usize = 4 << 20;
+/// Ending a session with this many bytes of short paths takes about half a second.
+const EPHEMERAL_BYTES_MAX: usize = 32 << 20;
+/// Processing this many bytes takes a fraction of a second.
+const EXTRA_WORK_BYTES_MAX: usize = 32 << 20;
+const RECENT_BYTES_MAX: usize = 64 << 20;
+
+#[cfg(test)]
+mod tests {
+    use crate::settings::Settings;
+    use config::Sources;
+
+    fn settings(lines: &str) -> Settings {
+        let text = format!("dataDir=/d\nclientPort=2181\n{lines}");
+        let loaded = Sources::new().file("zoo.cfg", text.as_bytes()).config();
+        Settings::new(loaded.expect("the file is valid").config, String::new())
+    }
+
+    #[test]
+    fn limits_follow_the_budget_unless_they_are_configured() {
+        let limits = settings("quorate.memoryBudget=1000000000").write_limits();
+        assert_eq!(limits.tree_bytes, 350_000_000);
+        assert_eq!(
+            (limits.session_ephemeral_bytes, limits.ephemeral_bytes),
+            (32 << 20, 175_000_000)
+        );
+        let limits = settings("quorate.maxTreeBytes=100 MB\nquorate.maxAclBytes=1k").write_limits();
+        assert_eq!((limits.tree_bytes, limits.acl_bytes), (100 << 20, 1024));
+        assert_eq!(limits.session_ephemeral_bytes, 10 << 20);
+    }
+}

@@ -1,0 +1,103 @@
+//! Tests that whatever an ensemble accepts, its members can store, transfer and read back.
+
+use super::{Ensemble, PAXOS, RAFT, ZAB, metric};
+use crate::tests::Running;
+use crate::tests::client::{Client, create, word};
+use wire::{CreateRequest, ErrorCode, OpCode};
+
+const TOTEM: &[(&str, &str)] = &[("engine", "totem")];
+const QUOTA: i32 = ErrorCode::QuotaExceeded.number();
+/// With this setting a server lists all paths when a session ends, as earlier releases always did.
+const LARGE_RECORDS: (&str, &str) = ("jute.maxbuffer.extrasize", "100000000");
+
+/// Ends a session whose ephemeral znodes have 3 MB of paths.
+fn end_a_large_session(address: std::net::SocketAddr) {
+    let mut client = Client::open(address);
+    assert_eq!(client.create("/kept", b"data"), 0);
+    for n in 0..100 {
+        let path = format!("/{n}{}", "x".repeat(30_000));
+        let request = CreateRequest { flags: 1, ..create(&path, b"") };
+        assert_eq!(client.call(OpCode::Create, |out| request.encode(out)).header.err, 0);
+    }
+    assert_eq!(client.call(OpCode::CloseSession, |_| {}).header.err, 0);
+}
+
+fn check_after_large_session(address: std::net::SocketAddr) {
+    let mut client = Client::open(address);
+    assert_eq!(client.set("/kept", b"later"), 0);
+    let metrics = word(address, b"mntr");
+    assert_eq!(metric(&metrics, "zk_ephemerals_count"), 0);
+    assert_eq!(metric(&metrics, "zk_digest_mismatches_count"), 0);
+}
+
+#[test]
+fn large_session_ends_on_every_engine_and_the_members_restart() {
+    for engine in [ZAB, RAFT, PAXOS, TOTEM] {
+        // An unoptimized build is busy with such a session for longer than the usual tick.
+        let mut ensemble = Ensemble::start(&[engine, &[("tickTime", "2000")]].concat());
+        let (_, [follower, _]) = ensemble.await_all();
+        end_a_large_session(ensemble.members[follower].address);
+        (0..3).for_each(|index| ensemble.stop(index));
+        (0..3).for_each(|index| ensemble.start_one(index));
+        ensemble.await_all();
+        ensemble.members.iter().for_each(|member| check_after_large_session(member.address));
+    }
+}
+
+#[test]
+fn standalone_server_starts_on_a_record_above_its_limit() {
+    let mut running = Running::start(&[LARGE_RECORDS]);
+    end_a_large_session(running.address);
+    running.restart();
+    check_after_large_session(running.address);
+}
+
+#[test]
+fn zab_member_gets_a_snapshot_instead_of_a_record_above_its_limit() {
+    let mut ensemble = Ensemble::start(&[LARGE_RECORDS]);
+    let (leader, [lagging, other]) = ensemble.await_all();
+    ensemble.stop(lagging);
+    end_a_large_session(ensemble.members[leader].address);
+    ensemble.stop(other);
+    ensemble.stop(leader);
+    ensemble.options.clear();
+    [leader, lagging].into_iter().for_each(|index| ensemble.start_one(index));
+    ensemble.await_answer(lagging, b"srvr", "Mode: follower");
+    ensemble.start_one(other);
+    ensemble.await_all();
+    ensemble.members.iter().for_each(|member| check_after_large_session(member.address));
+}
+
+#[test]
+fn full_tree_raises_the_alarm_on_all_members_until_znodes_are_deleted() {
+    for engine in [ZAB, RAFT, PAXOS, TOTEM] {
+        let mut ensemble = Ensemble::start(&[engine, &[("quorate.maxTreeBytes", "1m")]].concat());
+        let (_, [follower, other]) = ensemble.await_all();
+        let mut client = Client::open(ensemble.members[follower].address);
+        let results = [0, 1, 2, 3].map(|n| client.create(&format!("/{n}"), &vec![0; 400_000]));
+        assert_eq!(results, [0, 0, 0, QUOTA]);
+        ensemble.stop(other);
+        ensemble.start_one(other);
+        ensemble.await_all();
+        for index in 0..3 {
+            let metrics = ensemble.await_answer(index, b"mntr", "zk_alarm_memory\t1");
+            assert!(metric(&metrics, "zk_tree_bytes") > 1_000_000);
+        }
+        let mut client = Client::open(ensemble.members[other].address);
+        assert_eq!((client.create("/small", b""), client.delete("/0")), (QUOTA, 0));
+        assert_eq!(client.create("/small", b""), 0);
+        (0..3).for_each(|index| drop(ensemble.await_answer(index, b"mntr", "zk_alarm_memory\t0")));
+    }
+}
+
+#[test]
+fn log_that_would_not_fit_in_memory_at_startup_is_covered_by_a_snapshot() {
+    let ensemble = Ensemble::start(&[RAFT[0], ("quorate.memoryBudget", "40m")]);
+    let (leader, _) = ensemble.await_all();
+    let snapshots = || metric(&ensemble.ask(leader, b"mntr"), "zk_cnt_snapshottime");
+    let (before, mut client) = (snapshots(), Client::open(ensemble.members[leader].address));
+    assert_eq!(client.create("/a", b""), 0);
+    (0..16).for_each(|_| assert_eq!(client.set("/a", &vec![0; 500_000]), 0));
+    let more = format!("zk_cnt_snapshottime\t{}\n", before + 1);
+    ensemble.await_answer(leader, b"mntr", &more);
+}
