@@ -189,9 +189,7 @@ impl Event {
             Event::SnapshotSkipped => {
                 "skipped a snapshot: another one is being written or has just finished"
             }
-            Event::DiskFailed { .. } => {
-                "the journal failed: writes are refused, reads continue; fix the disk and restart"
-            }
+            Event::DiskFailed { .. } => "the journal failed: writes are refused",
             Event::DigestMismatch { .. } => "digests are not matching",
             Event::NodeReaped { .. } => "reaping an empty container or an expired node",
             Event::MessageRefused { .. } => "the primary sent an invalid message",

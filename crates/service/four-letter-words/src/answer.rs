@@ -18,6 +18,10 @@ pub const NOT_SERVING: &str = "This ZooKeeper instance is not currently serving 
 pub trait Source {
     /// The server's role, or `None` while it is not serving clients.
     fn mode(&self) -> Option<Mode>;
+    /// Whether the server refuses all writes, although it may serve reads.
+    fn is_read_only(&self) -> bool {
+        self.mode() == Some(Mode::ReadOnly)
+    }
     /// The data for `srvr`.
     fn server(&self) -> Server;
     /// Every open connection.
@@ -84,7 +88,7 @@ pub fn answer(word: Word, argument: &[u8], source: &mut impl Source) -> String {
         Word::Envi => source.environment().to_string(),
         Word::Gtmk => source.trace_mask().to_string(),
         Word::Hash => hash(&source.digests()),
-        Word::Isro => isro(source.mode()).to_owned(),
+        Word::Isro => isro(source).to_owned(),
         Word::Mntr => source.metrics(),
         Word::Qsts => json(&source.member_status()),
         Word::Qtop => json(&source.top()),
@@ -144,10 +148,10 @@ fn hash(digests: &[(Zxid, i64)]) -> String {
     digests.iter().map(|(zxid, digest)| format!("{:x}: {digest}\n", zxid.0)).collect()
 }
 
-fn isro(mode: Option<Mode>) -> &'static str {
-    match mode {
+fn isro(source: &impl Source) -> &'static str {
+    match source.mode() {
         None => "null",
-        Some(Mode::ReadOnly) => "ro",
-        Some(Mode::Standalone | Mode::Leader | Mode::Follower | Mode::Observer) => "rw",
+        Some(_) if source.is_read_only() => "ro",
+        Some(_) => "rw",
     }
 }

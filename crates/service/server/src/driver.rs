@@ -22,6 +22,7 @@
 mod commits;
 mod counts;
 mod deadline;
+mod failures;
 mod latencies;
 mod pace;
 mod samples;
@@ -89,6 +90,8 @@ pub(crate) struct Driver {
     clock: Clock,
     sync_warning: Duration,
     snapshot_due: bool,
+    /// Whether the snapshot in progress is that of a state received from another member.
+    is_installing: bool,
     reads_due: Vec<Read>,
     failure: Failure,
     journey: RoleTracker,
@@ -147,6 +150,7 @@ impl Driver {
             clock,
             sync_warning,
             snapshot_due: false,
+            is_installing: false,
             reads_due: Vec::new(),
             failure,
             journey: RoleTracker::default(),
@@ -185,6 +189,7 @@ impl Driver {
             self.prepare(submissions, started);
         }
         if let Some(input) = snapshot {
+            self.is_installing = false;
             self.handle(input);
         }
         if timer && self.deadline().is_some_and(|deadline| deadline <= started) {
@@ -471,12 +476,6 @@ impl Driver {
             return self.refusals.log(event, remote);
         }
         events::log(event);
-    }
-
-    fn disk_failed(&mut self, error: &storage::Error) {
-        self.failed_journal = self.journal.take();
-        self.count(|counters| counters.unrecoverable_error_count += 1);
-        self.handle(Input::DiskFailed { reason: error.to_string() });
     }
 }
 

@@ -94,6 +94,10 @@ impl Source for Facts {
         self.mode
     }
 
+    fn is_read_only(&self) -> bool {
+        self.mode == Some(Mode::ReadOnly) || self.service.published.disk_failure.get().is_some()
+    }
+
     fn server(&self) -> Server {
         let (zxid, node_count) = {
             let tree = self.service.hub.tree();

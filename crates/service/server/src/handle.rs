@@ -3,6 +3,7 @@
 //! A [`Handle`] does not keep its server alive. Its methods hold the service's locks only briefly,
 //! and never wait for the disk unless their documentation says so.
 
+use crate::alarms::Alarm;
 use crate::export::{self, Snapshot};
 use crate::facts::Facts;
 use crate::restore::{self, RestoreError};
@@ -23,7 +24,8 @@ pub struct Handle(pub(crate) Weak<Service>);
 pub enum Health {
     /// The server is serving clients. The text is its role.
     Serves(&'static str),
-    /// The server is running but not serving clients. The text is the reason.
+    /// The server is running, but serves no clients or waits for disk space. The text is the
+    /// reason.
     Waits(String),
     /// The server must be stopped, or has stopped. The text is the reason.
     Failed(String),
@@ -86,6 +88,13 @@ impl Handle {
         }
         if service.is_stopping() {
             return Health::Waits("the server is stopping".to_owned());
+        }
+        if let Some(failure) = service.published.disk_failure.get() {
+            let message = service.published.alarms.message(Alarm::DiskFailure).unwrap_or_default();
+            return match failure.full_dir {
+                Some(_) => Health::Waits(message),
+                None => Health::Failed(message),
+            };
         }
         match service.mode() {
             Some(mode) => Health::Serves(mode.name()),

@@ -21,6 +21,8 @@ mod clock;
 mod configuration;
 mod connection;
 mod counters;
+mod disk_failure;
+mod disk_space;
 mod driver;
 mod elections;
 mod engine;

@@ -3,13 +3,15 @@
 
 use crate::alarms::Alarms;
 use crate::counters::Counters;
+use crate::disk_failure::DiskFailure;
 use crate::elections::Elections;
 use crate::limit_log::LimitLog;
 use crate::standing::Standing;
 use crate::sync::lock;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
+use tokio::sync::Notify;
 
 /// Counters, the commit latency, and the member's role. The locks are held only briefly.
 #[derive(Debug, Default)]
@@ -22,6 +24,10 @@ pub(crate) struct Published {
     pub(crate) elections: Mutex<Elections>,
     pub(crate) limit_log: LimitLog,
     pub(crate) alarms: Alarms,
+    /// Why the server no longer writes, if a write has failed.
+    pub(crate) disk_failure: OnceLock<DiskFailure>,
+    /// Notified once, when a disk that was full has enough space again.
+    pub(crate) space_freed: Notify,
 }
 
 impl Published {

@@ -11,6 +11,7 @@
 //! files.
 
 mod error;
+mod full_disk;
 
 pub use error::StartError;
 
@@ -19,6 +20,7 @@ use crate::clock::Clock;
 use crate::configuration;
 use crate::connection::Handshakes;
 use crate::counters::millis;
+use crate::disk_space;
 use crate::driver::{Deadline, Driver, Parts};
 use crate::engine;
 use crate::failure::Failure;
@@ -33,7 +35,6 @@ use crate::oracle;
 use crate::peers::{LinkContext, PeerSettings, Peers, WorkerRuntime};
 use crate::periodic::Periodic;
 use crate::published::Published;
-use crate::purge;
 use crate::recovered::{self, Found, RecoveryTimes};
 use crate::relief::{self, Relief};
 use crate::restore;
@@ -75,7 +76,7 @@ pub struct Server {
     workers: Vec<JoinHandle<()>>,
     relief: JoinHandle<()>,
     journalist: JoinHandle<()>,
-    purge: Option<Periodic>,
+    disk_space: Periodic,
     /// The threads that poll the oracle and evaluate the alarms.
     monitors: Vec<Periodic>,
     locks: Vec<DirLock>,
@@ -144,6 +145,13 @@ impl Server {
         self.service.failure.clone()
     }
 
+    /// Completes when a write has failed because the disk was full, and there is enough space
+    /// again. To resume, stop this server and start a new one on the same directories. Works in any
+    /// async runtime.
+    pub async fn space_freed(&self) {
+        self.service.published.space_freed.notified().await;
+    }
+
     /// A handle for programs that monitor or administer the running server.
     #[must_use]
     pub fn handle(&self) -> Handle {
@@ -161,7 +169,15 @@ impl Server {
     /// sent, but the server waits at most 2 s for a client that does not read them.
     pub fn stop(self) {
         let Server {
-            service, runtimes, workers, relief, journalist, purge, monitors, locks, ..
+            service,
+            runtimes,
+            workers,
+            relief,
+            journalist,
+            disk_space,
+            monitors,
+            locks,
+            ..
         } = self;
         drop(monitors);
         tracing::info!("stopping: no longer accepting connections or requests");
@@ -191,7 +207,7 @@ impl Server {
         service.journalist.end();
         let _ = journalist.join();
         service.look(Driver::close);
-        drop(purge);
+        drop(disk_space);
         drop(locks);
         if service.failure.reason().is_none() {
             tracing::info!("Exiting normally");
@@ -239,7 +255,7 @@ impl<D: Disk + Send + Sync + 'static> Recovered<D> {
     /// If a thread cannot be spawned.
     pub fn serve(self) -> Result<Server, StartError> {
         let Recovered { disk, service, address, runtimes, locks } = self;
-        let purge = purge::start(disk, &service.settings).map_err(StartError::System)?;
+        let disk_space = disk_space::start(disk, &service).map_err(StartError::System)?;
         let journalist = journalist::start(&service).map_err(StartError::System)?;
         let runtimes: Vec<Arc<Runtime>> = runtimes.into_iter().map(Arc::new).collect();
         let relief = relief::start(&service, &runtimes).map_err(StartError::System)?;
@@ -260,7 +276,7 @@ impl<D: Disk + Send + Sync + 'static> Recovered<D> {
             workers,
             relief,
             journalist,
-            purge,
+            disk_space,
             monitors,
             locks,
         })

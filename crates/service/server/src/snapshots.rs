@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use storage::Disk;
 
 /// Takes one snapshot of the hub's tree. Returns its zxid or, on failure, its zxid and the reason.
-type Take = dyn Fn(&Hub) -> Result<Zxid, (Zxid, String)> + Send + Sync;
+type Take = dyn Fn(&Hub) -> Result<Zxid, (Zxid, storage::Error)> + Send + Sync;
 
 /// Takes snapshots on some disk, one at a time.
 pub(crate) struct Snapshots {
@@ -107,16 +107,17 @@ impl Snapshots {
                 lock(&service.limits.counters).metrics.summaries.snapshottime.record(took_ms);
                 Input::SnapshotTaken { zxid: *zxid }
             }
-            Err((zxid, reason)) => {
+            Err((zxid, error)) => {
                 count_failure(service);
-                Input::SnapshotFailed { zxid: *zxid, reason: reason.clone() }
+                service.look(|driver| driver.snapshot_failed(error));
+                Input::SnapshotFailed { zxid: *zxid, reason: error.to_string() }
             }
         };
         service.inbox.snapshot_ended(input);
         while service.drive(Pace::Whole) {}
         *lock(&self.ended) += 1;
         self.one_ended.notify_all();
-        taken.map_err(|(_, reason)| reason)
+        taken.map_err(|(_, error)| error.to_string())
     }
 }
 
@@ -144,10 +145,10 @@ pub(crate) fn take<D: Disk>(
     disk: &D,
     dir: &std::path::Path,
     options: SnapshotOptions,
-) -> Result<Zxid, (Zxid, String)> {
+) -> Result<Zxid, (Zxid, storage::Error)> {
     let walk = hub.tree().begin_walk();
     let zxid = walk.start;
-    let failed = |error: storage::Error| (zxid, error.to_string());
+    let failed = |error: storage::Error| (zxid, error);
     tracing::info!(%zxid, dir = %dir.display(), "Snapshotting: {zxid} to {}", dir.display());
     let mut task = SnapshotTask::start(disk.clone(), dir, walk, options).map_err(failed)?;
     loop {

@@ -4,6 +4,7 @@ pub(crate) mod certificates;
 pub(crate) mod client;
 mod ends;
 mod ensemble;
+mod full_disk;
 mod limits;
 mod moving;
 mod reconfiguration;

@@ -81,6 +81,12 @@ pub trait Disk: Clone {
         let _ = dir;
         u64::MAX
     }
+
+    /// The size of the file system that holds `dir`, in bytes; `u64::MAX` if it is unknown.
+    fn capacity(&self, dir: &Path) -> u64 {
+        let _ = dir;
+        u64::MAX
+    }
 }
 
 /// An open file. The handle may be sent to another thread.

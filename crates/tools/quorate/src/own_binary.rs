@@ -1,5 +1,6 @@
-//! Runs this binary again, as another `quorate` command.
+//! Runs this binary again, as another `quorate` command or in place of this process.
 
+use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
@@ -11,4 +12,17 @@ pub(crate) fn command() -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap_or_else(|_| invoked()));
     command.arg0("quorate");
     command
+}
+
+/// Replaces this process with a new run of the same command line. Returns only if that fails.
+pub(crate) fn exec_again() -> io::Error {
+    let mut words = std::env::args_os();
+    let name = words.next().unwrap_or_default();
+    let program = match std::env::current_exe() {
+        Ok(path) if path.exists() => path,
+        // An upgrade has replaced the file. The operator decides when the new version starts.
+        Ok(_) => "/proc/self/exe".into(),
+        Err(_) => name.clone().into(),
+    };
+    Command::new(program).arg0(name).args(words).exec()
 }

@@ -5,13 +5,17 @@ use crate::admin::{About, Site};
 use crate::check;
 use crate::logging::{self, Format, Logging, Rotation};
 use crate::notify;
+use crate::own_binary;
 use crate::signals::Signals;
 use crate::sources;
 use clap::Args;
 use config::{Config, Loaded, properties};
 use server::{Options, Recovered, Server, StartError};
+use std::future::poll_fn;
 use std::path::PathBuf;
+use std::pin::pin;
 use std::process::ExitCode;
+use std::task::Poll;
 use storage::StdDisk;
 use trace::{Audit, Operation, Outcome};
 
@@ -146,7 +150,7 @@ fn serve(arguments: &Arguments, loaded: Loaded) -> ExitCode {
         Err(error) => return fail(FAILURE, &error.to_string()),
     };
     let options = Options { workers: arguments.workers, version };
-    let started = match signals.wait_beside(recover(config, options)) {
+    let started = match signals.wait_beside(recover(config, options, site.absence_reporter())) {
         Ok(signal) => {
             // Exiting during recovery is safe: the next startup can recover from whatever the
             // interrupted recovery has left on disk.
@@ -168,23 +172,59 @@ fn serve(arguments: &Arguments, loaded: Loaded) -> ExitCode {
     site.started(server.handle());
     audit(Operation::ServerStart, Outcome::Success);
     notify::tell("READY=1");
-    let failure = server.failure();
-    let end = signals.wait_beside(failure.wait());
-    notify::tell("STOPPING=1");
+    let end = signals.wait_beside(end_of(&server));
     audit(Operation::ServerStop, Outcome::Invoked);
-    signals.exit_at_next();
     match end {
         Ok(signal) => {
             tracing::info!(signal, "received a stop signal");
-            server.stop();
+            stop(server, signals);
             site.stop();
             ExitCode::SUCCESS
         }
-        Err(reason) => {
-            server.stop();
+        Err(End::Failed(reason)) => {
+            stop(server, signals);
             fail(FAILURE, &reason)
         }
+        Err(End::SpaceFreed) => restart(server, &site, signals),
     }
+}
+
+/// Why a server ends without a signal.
+enum End {
+    Failed(String),
+    /// The disk was full, and has enough space again.
+    SpaceFreed,
+}
+
+async fn end_of(server: &Server) -> End {
+    let failure = server.failure();
+    let (mut failed, mut freed) = (pin!(failure.wait()), pin!(server.space_freed()));
+    poll_fn(|cx| match failed.as_mut().poll(cx) {
+        Poll::Ready(reason) => Poll::Ready(End::Failed(reason)),
+        Poll::Pending => freed.as_mut().poll(cx).map(|()| End::SpaceFreed),
+    })
+    .await
+}
+
+fn stop(server: Server, signals: Signals) {
+    notify::tell("STOPPING=1");
+    signals.exit_at_next();
+    server.stop();
+}
+
+/// Restarts the server in this process, so that its supervisor sees no exit. Executing the binary
+/// again frees the old tree, and ends any thread that could still write to the directories.
+fn restart(server: Server, site: &Site, mut signals: Signals) -> ExitCode {
+    tracing::info!("{RESTARTING}");
+    site.absence_reporter()(Some(RESTARTING.to_owned()));
+    server.stop();
+    logging::flush();
+    // A signal that has arrived in the meantime would be lost in the exec.
+    if let Ok(signal) = signals.wait_beside(tokio::task::yield_now()) {
+        tracing::info!(signal, "received a stop signal");
+        return ExitCode::SUCCESS;
+    }
+    fail(FAILURE, &format!("cannot restart: {}", own_binary::exec_again()))
 }
 
 /// The text of the configuration file, for `initial_configuration`. The file was just read, so this
@@ -197,12 +237,16 @@ fn initial_configuration(arguments: &Arguments) -> String {
 /// Loads the data on a separate thread, so that the main thread can handle a stop signal during a
 /// long load. The signal needs a handler, because the kernel does not apply default signal actions
 /// to PID 1 of a container.
-async fn recover(config: Config, options: Options) -> Result<Recovered<StdDisk>, StartError> {
+async fn recover(
+    config: Config,
+    options: Options,
+    report: impl Fn(Option<String>) + Send + 'static,
+) -> Result<Recovered<StdDisk>, StartError> {
     let (done, server) = tokio::sync::oneshot::channel();
     let thread = std::thread::Builder::new().name("start".to_owned());
     let spawned = thread.spawn(move || {
         // If the receiver has been dropped, the process is about to exit.
-        drop(done.send(Server::recover(config, options)));
+        drop(done.send(Server::recover_when_possible(&config, &options, &report)));
     });
     spawned.map_err(StartError::System)?;
     let panicked = |_| Err(StartError::System(std::io::Error::other("startup panicked")));
@@ -229,6 +273,7 @@ pub(crate) fn raise_file_limit() {
     }
 }
 
+const RESTARTING: &str = "the disk has enough space again: restarting to recover from the files";
 pub(crate) const FAILURE: u8 = 1;
 pub(crate) const BAD_CONFIG: u8 = 2;
 const BAD_DATA_DIR: u8 = 3;

@@ -32,6 +32,7 @@ impl Driver {
     /// Passes an output of the member to the journal, and records any new ensemble configuration.
     pub(super) fn log(&mut self, output: Output) -> Result<(), storage::Error> {
         let mut needs_disk = false;
+        self.is_installing |= matches!(output, Output::BeginInstall { .. });
         if let (
             Output::Text { name: wire::quorum::CONFIGURATION, text: Some(text), .. },
             Some(ensemble),

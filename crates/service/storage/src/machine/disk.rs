@@ -80,7 +80,7 @@ impl Disk for StdDisk {
                 UNSYNCED.get_or_init(|| format!("{}: {error}", dir.display()));
                 Ok(())
             }
-            other => other,
+            other => other.map_err(sync_error),
         }
     }
 
@@ -90,6 +90,24 @@ impl Disk for StdDisk {
             Ok(found) if found.f_blocks > 0 => found.f_bavail.saturating_mul(found.f_frsize),
             Ok(_) | Err(_) => u64::MAX,
         }
+    }
+
+    fn capacity(&self, dir: &Path) -> u64 {
+        match rustix::fs::statvfs(dir) {
+            Ok(found) if found.f_blocks > 0 => found.f_blocks.saturating_mul(found.f_frsize),
+            Ok(_) | Err(_) => u64::MAX,
+        }
+    }
+}
+
+/// Keeps a failed sync from passing for a full disk. A write that finds no space leaves the rest of
+/// the file intact, but after a failed sync the kernel may have dropped written pages.
+pub(super) fn sync_error(error: io::Error) -> io::Error {
+    match error.kind() {
+        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
+            io::Error::other(format!("fsync failed: {error}"))
+        }
+        _ => error,
     }
 }
 
@@ -169,7 +187,7 @@ impl DiskFile for StdFile {
     }
 
     fn sync_data(&mut self) -> io::Result<()> {
-        self.0.sync_data()
+        self.0.sync_data().map_err(sync_error)
     }
 
     fn another(&self) -> io::Result<StdFile> {

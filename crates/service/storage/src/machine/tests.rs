@@ -99,3 +99,9 @@ fn the_free_space_is_that_of_the_file_system() {
     assert!(free > 0 && free < u64::MAX, "{free}");
     assert_eq!(StdDisk.free_space(Path::new("/there/is/none")), u64::MAX);
 }
+
+#[test]
+fn a_sync_that_finds_no_space_is_not_reported_as_a_full_disk() {
+    let error = super::disk::sync_error(std::io::ErrorKind::StorageFull.into());
+    assert_eq!(error.kind(), std::io::ErrorKind::Other);
+}

@@ -304,6 +304,10 @@ impl Disk for SimulatedDisk {
         let state = self.lock();
         state.capacity.map_or(u64::MAX, |capacity| capacity.saturating_sub(state.used()))
     }
+
+    fn capacity(&self, _: &Path) -> u64 {
+        self.lock().capacity.unwrap_or(u64::MAX)
+    }
 }
 
 impl SimulatedFile {

@@ -1,8 +1,8 @@
 //! Liveness, startup and readiness probes for orchestrators.
 //!
 //! `/livez` fails only when a restart would help. It does not fail during a long log replay at
-//! startup, or while the ensemble has no quorum, because a restart would make either situation
-//! worse.
+//! startup, while the ensemble has no quorum, or while the server waits for disk space, because a
+//! restart would make these situations worse.
 
 use crate::admin::subject::Subject;
 use axum::http::{StatusCode, header};
@@ -12,7 +12,7 @@ use server::Health;
 /// Liveness: whether the process works, even if it is not serving clients.
 pub(crate) fn live(subject: &Subject) -> Response {
     match subject.handle().map(server::Handle::health) {
-        None => line(StatusCode::OK, "the server is recovering its data"),
+        None => line(StatusCode::OK, &subject.absence()),
         Some(Health::Serves(_) | Health::Waits(_)) => line(StatusCode::OK, "the server is running"),
         Some(Health::Failed(reason)) => line(StatusCode::SERVICE_UNAVAILABLE, &reason),
     }
@@ -21,7 +21,7 @@ pub(crate) fn live(subject: &Subject) -> Response {
 /// Startup: whether the server has recovered its data and is listening.
 pub(crate) fn started(subject: &Subject) -> Response {
     match subject.handle() {
-        None => line(StatusCode::SERVICE_UNAVAILABLE, "the server is recovering its data"),
+        None => line(StatusCode::SERVICE_UNAVAILABLE, &subject.absence()),
         Some(_) => line(StatusCode::OK, "the server has started"),
     }
 }
@@ -30,7 +30,7 @@ pub(crate) fn started(subject: &Subject) -> Response {
 /// read-only mode. The body also names the alarms that are raised.
 pub(crate) fn ready(subject: &Subject) -> Response {
     match subject.handle().map(server::Handle::health) {
-        None => line(StatusCode::SERVICE_UNAVAILABLE, "the server is recovering its data"),
+        None => line(StatusCode::SERVICE_UNAVAILABLE, &subject.absence()),
         Some(Health::Serves(role)) => {
             let alarms = subject.handle().map(server::Handle::alarms).unwrap_or_default();
             let mut parts = vec![format!("serving clients; server state: {role}")];
@@ -46,7 +46,7 @@ pub(crate) fn ready(subject: &Subject) -> Response {
 /// The response to `qsts`, which needs no quorum.
 pub(crate) fn status(subject: &Subject) -> Response {
     let Some(mut facts) = subject.facts() else {
-        return line(StatusCode::SERVICE_UNAVAILABLE, "the server is recovering its data");
+        return line(StatusCode::SERVICE_UNAVAILABLE, &subject.absence());
     };
     let status = four_letter_words::answer(four_letter_words::Word::Qsts, &[], &mut facts);
     ([(header::CONTENT_TYPE, "application/json")], status).into_response()

@@ -81,6 +81,13 @@ impl Site {
         self.subject.started(handle);
     }
 
+    /// A function that tells the health probes why no server is running; `None` stands for a
+    /// recovery.
+    pub(crate) fn absence_reporter(&self) -> impl Fn(Option<String>) + Send + use<> {
+        let subject = Arc::clone(&self.subject);
+        move |reason| subject.set_absence(reason)
+    }
+
     /// Closes the ports. Responses in flight get one second to complete.
     pub(crate) fn stop(self) {
         if let Some(web) = self.web {

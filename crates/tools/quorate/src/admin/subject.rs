@@ -20,13 +20,20 @@ pub(crate) struct About {
 pub(crate) struct Subject {
     about: About,
     handle: OnceLock<Handle>,
+    /// Why no server is running, if the reason is not an ordinary recovery.
+    absence: Mutex<Option<String>>,
     /// The certificates of the HTTP ports that use TLS.
     certificates: Mutex<Vec<Arc<tls::Server>>>,
 }
 
 impl Subject {
     pub(crate) fn new(about: About) -> Subject {
-        Subject { about, handle: OnceLock::new(), certificates: Mutex::default() }
+        Subject {
+            about,
+            handle: OnceLock::new(),
+            absence: Mutex::default(),
+            certificates: Mutex::default(),
+        }
     }
 
     /// Records the certificate of an HTTP port, if it has one.
@@ -54,9 +61,21 @@ impl Subject {
         &self.about
     }
 
-    /// The running server; `None` before it has recovered its data.
+    /// Records why no server is running; `None` stands for a recovery.
+    pub(crate) fn set_absence(&self, reason: Option<String>) {
+        *self.absence.lock().unwrap_or_else(PoisonError::into_inner) = reason;
+    }
+
+    /// Why [`Subject::handle`] has no server.
+    pub(crate) fn absence(&self) -> String {
+        let reason = self.absence.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        reason.unwrap_or_else(|| "the server is recovering its data".to_owned())
+    }
+
+    /// The running server; `None` before it has recovered its data, and while it restarts.
     pub(crate) fn handle(&self) -> Option<&Handle> {
-        self.handle.get()
+        let is_absent = self.absence.lock().unwrap_or_else(PoisonError::into_inner).is_some();
+        self.handle.get().filter(|_| !is_absent)
     }
 
     /// The server's state; `None` before it has recovered its data, and after it has stopped.

@@ -1,7 +1,7 @@
 //! Commands about the server's state: configuration, statistics, sessions, digests, snapshots.
 
 use crate::admin::json::{Json, Object};
-use four_letter_words::{Mode, Sessions, Source};
+use four_letter_words::{Sessions, Source};
 use metrics::Sizes;
 use server::Facts;
 use std::time::UNIX_EPOCH;
@@ -57,7 +57,7 @@ pub(super) fn digests(facts: &mut Facts) -> Object {
 }
 
 pub(super) fn is_read_only(facts: &mut Facts) -> Object {
-    Object::default().with("read_only", facts.mode() == Some(Mode::ReadOnly))
+    Object::default().with("read_only", facts.is_read_only())
 }
 
 pub(super) fn last_snapshot(facts: &mut Facts) -> Object {
@@ -107,7 +107,7 @@ pub(super) fn statistics(facts: &mut Facts) -> Object {
         .with("uptime", gauges.uptime);
     let mut answer = Object::default()
         .with("version", server.version)
-        .with("read_only", server.mode == Mode::ReadOnly)
+        .with("read_only", facts.is_read_only())
         .with("server_stats", statistics)
         .with("client_response", replies());
     if let Some(sizes) = &server.proposal_sizes {

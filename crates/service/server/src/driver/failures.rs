@@ -1,0 +1,34 @@
+//! How the driver handles a write that has failed.
+
+use super::Driver;
+use crate::disk_failure::DiskFailure;
+use node::Input;
+
+impl Driver {
+    /// Handles a snapshot that could not be written, before the member learns of it.
+    ///
+    /// If the snapshot holds a state received from another member, this member cannot continue
+    /// without it. Fetching that state again would only fill the disk again, so the member waits
+    /// for space as after a failed log write.
+    pub(crate) fn snapshot_failed(&mut self, error: &storage::Error) {
+        if self.is_installing && self.journal.is_some() && DiskFailure::of(error).full_dir.is_some()
+        {
+            self.disk_failed(error);
+            self.peers.flush();
+        }
+    }
+
+    /// Stops writing, and tells the member.
+    pub(super) fn disk_failed(&mut self, error: &storage::Error) {
+        self.failed_journal = self.journal.take();
+        self.count(|counters| counters.unrecoverable_error_count += 1);
+        let mut failure = DiskFailure::of(error);
+        if self.member.keeper().diverged_at().is_some() {
+            // The mark that keeps a restart from using the diverged tree may not have been written.
+            failure.full_dir = None;
+            failure.reason.push_str(", and the tree differs from the ensemble's");
+        }
+        failure.publish(&self.published);
+        self.handle(Input::DiskFailed { reason: error.to_string() });
+    }
+}

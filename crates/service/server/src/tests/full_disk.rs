@@ -1,0 +1,161 @@
+//! Tests what a server reports after a failed write, and that it resumes after a full disk.
+
+use super::client::{Client, create, word};
+use super::{config, member_config, options};
+use crate::{Health, Server};
+use config::Config;
+use std::net::Ipv4Addr;
+use std::path::Path;
+use std::sync::atomic::{AtomicU8, Ordering};
+use std::time::{Duration, Instant};
+use storage::simulated::{Operation, SimulatedDisk};
+use wire::OpCode;
+
+fn start(disk: &SimulatedDisk, config: &Config) -> Server {
+    Server::start_on(disk.clone(), config.clone(), options()).unwrap()
+}
+
+fn wait_until(is_done: impl Fn() -> bool) {
+    let until = Instant::now() + PATIENCE;
+    while !is_done() {
+        assert!(Instant::now() < until, "timed out");
+        std::thread::yield_now();
+    }
+}
+
+fn connect(server: &Server) -> Client {
+    let until = Instant::now() + PATIENCE;
+    loop {
+        wait_until(|| matches!(server.handle().health(), Health::Serves(_)));
+        let mut client = Client::dial(server.address());
+        if client.handshake(0, &[0; 16]).is_some() {
+            return client;
+        }
+        assert!(Instant::now() < until, "no session");
+    }
+}
+
+/// Creates a large znode, and returns whether that was acknowledged.
+fn write(client: &mut Client, node: usize) -> bool {
+    let path = format!("/n{node}");
+    let answer = client.try_call(OpCode::Create, |out| create(&path, &[7; SIZE]).encode(out));
+    answer.is_some_and(|answer| answer.header.err == 0)
+}
+
+fn assert_has(client: &mut Client, nodes: usize) {
+    for node in 0..nodes {
+        assert_eq!(client.get(&format!("/n{node}"), false).map(|data| data.len()), Ok(SIZE));
+    }
+}
+
+fn waits_for_space(server: &Server) -> bool {
+    matches!(server.handle().health(), Health::Waits(why) if why.contains("enough space"))
+}
+
+/// Frees the disk, and restarts the server when it asks for that.
+fn resume(server: Server, disk: &SimulatedDisk, config: &Config) -> Server {
+    disk.set_capacity(None);
+    let freed = async { tokio::time::timeout(PATIENCE, server.space_freed()).await };
+    crate::threads::runtime().unwrap().block_on(freed).unwrap();
+    server.stop();
+    start(disk, config)
+}
+
+#[test]
+fn a_standalone_server_reports_a_full_disk_and_resumes_with_its_sessions() {
+    let (disk, config) = (SimulatedDisk::default(), config(Path::new("/data"), &[]));
+    let server = start(&disk, &config);
+    let mut client = Client::dial(server.address());
+    let session = client.handshake(0, &[0; 16]).unwrap();
+    disk.set_capacity(Some(256 << 10));
+    let made = (0..).take_while(|node| write(&mut client, *node)).count();
+    assert!(made > 0 && waits_for_space(&server));
+    assert_eq!(word(server.address(), b"isro"), "ro");
+    assert!(word(server.address(), b"mntr").contains("zk_alarm_disk_failure\t1\n"));
+    assert!(word(server.address(), b"qsts").contains(r#""name":"disk_failure""#));
+    let server = resume(server, &disk, &config);
+    let mut client = Client::dial(server.address());
+    let renewed = client.handshake(session.session_id, &session.password).unwrap();
+    assert_eq!(renewed.session_id, session.session_id);
+    assert_has(&mut client, made);
+    assert_eq!(client.create("/after", b""), 0);
+    assert_eq!(word(server.address(), b"isro"), "rw");
+    assert_eq!(server.handle().alarms(), []);
+    server.stop();
+}
+
+#[test]
+fn a_failed_sync_fails_the_liveness_check() {
+    let disk = SimulatedDisk::default();
+    let server = start(&disk, &config(Path::new("/data"), &[("preAllocSize", "0")]));
+    let mut client = Client::open(server.address());
+    disk.fail_after(Operation::Sync, 0);
+    assert!(!write(&mut client, 0));
+    let health = server.handle().health();
+    assert!(matches!(&health, Health::Failed(why) if why.contains("os error 5")), "{health:?}");
+    assert_eq!(word(server.address(), b"isro"), "ro");
+    server.stop();
+}
+
+/// The configurations of three members, each with its own IP address.
+fn members(engine: &str) -> [Config; 3] {
+    static GIVEN: AtomicU8 = AtomicU8::new(200);
+    let [.., high, low] = std::process::id().to_be_bytes();
+    let ip = || Ipv4Addr::new(127, high, low, GIVEN.fetch_add(1, Ordering::Relaxed));
+    let servers = [ip(), ip(), ip()].map(|ip| format!("{ip}:12788:12789"));
+    [1, 2, 3].map(|id| member_config(Path::new("/data"), id, &servers, &[("engine", engine)]))
+}
+
+#[test]
+fn a_member_whose_disk_fills_rejoins_on_every_engine() {
+    for engine in ENGINES {
+        let configs = members(engine);
+        let disks = [(); 3].map(|()| SimulatedDisk::default());
+        disks[0].set_capacity(Some(1 << 20));
+        let [full, second, third] = [0, 1, 2].map(|n| start(&disks[n], &configs[n]));
+        let mut client = connect(&full);
+        let made = (0..).take_while(|node| write(&mut client, *node)).count();
+        wait_until(|| waits_for_space(&full));
+        assert_eq!(word(full.address(), b"isro"), "null", "{engine}");
+        let resumed = resume(full, &disks[0], &configs[0]);
+        let mut client = connect(&resumed);
+        assert_has(&mut client, made);
+        assert_eq!(client.create("/after", b""), 0, "{engine}");
+        [resumed, second, third].into_iter().for_each(Server::stop);
+    }
+}
+
+#[test]
+fn a_member_without_room_for_a_received_state_waits_for_space() {
+    ENGINES.into_iter().for_each(waits_with_a_received_state);
+}
+
+fn waits_with_a_received_state(engine: &str) {
+    let configs = members(engine);
+    let disks = [(); 3].map(|()| SimulatedDisk::default());
+    let [second, third] = [1, 2].map(|n| start(&disks[n], &configs[n]));
+    let mut client = connect(&third);
+    assert!((0..20).all(|node| write(&mut client, node)));
+    assert!((0..600).all(|_| client.set("/", b"") == 0));
+    // Members that have restarted from a snapshot no longer have the entries before it.
+    let [second, third] = [(1, second), (2, third)].map(|(n, server)| {
+        drop(connect(&server));
+        // This writes the snapshot, but then fails to open it on the real file system.
+        drop(server.handle().checkpoint());
+        server.stop();
+        start(&disks[n], &configs[n])
+    });
+    drop([connect(&second), connect(&third)]);
+    disks[0].set_capacity(Some(256 << 10));
+    let full = start(&disks[0], &configs[0]);
+    wait_until(|| waits_for_space(&full));
+    let alarm = full.handle().alarms().pop().unwrap();
+    assert!(alarm.message.contains("snapshot"), "{engine}: {alarm}");
+    let resumed = resume(full, &disks[0], &configs[0]);
+    assert_has(&mut connect(&resumed), 20);
+    [resumed, second, third].into_iter().for_each(Server::stop);
+}
+
+const ENGINES: [&str; 4] = ["zab", "raft", "paxos", "totem"];
+const SIZE: usize = 20_000;
+const PATIENCE: Duration = Duration::from_mins(1);
