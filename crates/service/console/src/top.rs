@@ -18,6 +18,7 @@ pub(crate) async fn overview(user: &User<'_>, Ranking { by }: Ranking) -> Result
             Err(reason) => problems.push(format!("{member}: {reason}")),
         }
     }
+    top.omit_ancestors(by.into());
     top.rank(by.into());
     top.paths.retain(|row| inside(user, &row.name).is_some());
     top.tables().into_iter().for_each(|rows| rows.truncate(ROWS));

@@ -121,23 +121,25 @@ impl Top {
         self.rate_limits.extend(limits.map(|limit| RateLimit { member: here(), ..limit }));
     }
 
-    /// Sorts each table by a measure, highest first. Omits a path if, in every measure, nearly all
-    /// of its use is that of one listed path below it.
+    /// Sorts each table by a measure, highest first. Rows that are zero in it follow by size.
     pub fn rank(&mut self, by: Measure) {
-        let all = self.paths.clone();
-        self.paths.retain(|row| {
-            let below = Vec::from_iter(all.iter().filter(|it| is_below(&it.name, &row.name)));
-            !Measure::ALL.iter().all(|measure| {
-                let most = measure.of(row) - measure.of(row) / 10;
-                below.iter().any(|other| measure.of(other) >= most)
-            })
-        });
         for rows in self.tables() {
-            // The deepest path comes first, because it is the more precise answer.
             rows.sort_by_key(|row| {
-                (Reverse(by.of(row)), Reverse(row.name.trim_end_matches('/').matches('/').count()))
+                // Among equal rows, the deepest path is the most precise answer.
+                let depth = || row.name.trim_end_matches('/').matches('/').count() as u64;
+                Reverse((by.of(row), if by.of(row) > 0 { depth() } else { row.stored_bytes }))
             });
         }
+    }
+
+    /// Omits each path for which one path below it explains nine tenths of a measure.
+    pub fn omit_ancestors(&mut self, by: Measure) {
+        let all = self.paths.clone();
+        self.paths.retain(|row| {
+            let by = if by.of(row) > 0 { by } else { Measure::Stored };
+            let most = by.of(row) - by.of(row) / 10;
+            !all.iter().any(|other| by.of(other) >= most && is_below(&other.name, &row.name))
+        });
     }
 
     /// The sessions, addresses, identities and paths.
@@ -220,6 +222,7 @@ mod tests {
     fn a_path_is_omitted_if_a_path_below_it_explains_its_use() {
         let paths = [("/", 150), ("/a", 100), ("/a/b", 95), ("/ab", 50), ("/ab/c", 25)];
         let mut top = Top { paths: paths.map(|(at, n)| row(at, n, 0)).into(), ..Top::default() };
+        top.omit_ancestors(Measure::Requests);
         top.rank(Measure::Requests);
         let names = Vec::from_iter(top.paths.iter().map(|row| row.name.as_str()));
         assert_eq!(names, ["/", "/a/b", "/ab", "/ab/c"]);

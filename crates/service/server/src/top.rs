@@ -5,8 +5,8 @@
 //! work is done only within a minute of the last report: sampling the paths of requests, keeping
 //! the counts of closed connections, and scanning the tree.
 //!
-//! Invariants: a report is computed at most once per second. Its size and the memory for accounting
-//! do not depend on what clients do.
+//! Invariants: a report is computed at most once per second. Its size is bounded, and so is the
+//! memory for accounting, apart from a few numbers per connection and session.
 
 mod actions;
 mod end_session;

@@ -52,6 +52,9 @@ fn once(arguments: &Arguments, source: &Source) -> Outcome {
 
 fn ranked(arguments: &Arguments, reports: &[Report]) -> Top {
     let mut top = sum(reports);
+    if !arguments.json {
+        top.omit_ancestors(arguments.sort.into());
+    }
     top.rank(arguments.sort.into());
     if let Some(rows) = arguments.rows.or((!arguments.json).then_some(ROWS_DEFAULT)) {
         top.tables().into_iter().for_each(|table| table.truncate(rows.into()));
