@@ -42,8 +42,10 @@ impl Handle {
         let service = self.0.upgrade().ok_or(STOPPED)?;
         let previous = service.rate_limits.set(client, per_second)?;
         let (address, user) = (remote.address, operator(&service, remote).1);
-        let action = if per_second.is_some() { "set" } else { "removed" };
-        tracing::warn!(%client, per_second, %address, user, "an operator has {action} a rate limit");
+        tracing::warn!(
+            %client, per_second, previous, %address, user,
+            "an operator has changed a rate limit"
+        );
         // Connections may be waiting for a slot of the previous limit.
         service.hub.table.all().iter().for_each(|entry| entry.wake());
         Ok(previous)

@@ -34,9 +34,11 @@ pub(super) fn run(arguments: &Arguments) -> Outcome {
 
 fn once(arguments: &Arguments, source: &Source) -> Outcome {
     let (started, mut reports) = (Instant::now(), source.reports());
-    while sum(&reports).is_scanning && started.elapsed() < SCAN_WAIT_MAX {
+    // A report averages over the time since the previous one, which may be a minute ago.
+    let mut is_stale = sum(&reports).interval_ms > INTERVAL_MS_MAX;
+    while is_stale || (sum(&reports).is_scanning && started.elapsed() < SCAN_WAIT_MAX) {
         sleep(Duration::from_secs(1));
-        reports = source.reports();
+        (reports, is_stale) = (source.reports(), false);
     }
     let top = ranked(arguments, &reports);
     if arguments.json {
@@ -105,5 +107,7 @@ impl Members {
 
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
 const ROWS_DEFAULT: u16 = 5;
+/// A single report is fetched again if it covers more than this time.
+const INTERVAL_MS_MAX: u64 = 3_000;
 /// How long a single report waits for the members' first scan of the tree.
 const SCAN_WAIT_MAX: Duration = Duration::from_secs(15);
