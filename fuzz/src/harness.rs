@@ -238,8 +238,10 @@ impl Harness {
             watches: &mut self.watches,
             submissions: &mut self.inbox,
         };
-        client.connection.resume(&mut desk);
-        client.take();
+        while client.connection.can_resume() {
+            client.connection.resume(&mut desk);
+            client.take();
+        }
     }
 
     /// The member prepares the submitted requests.

@@ -76,6 +76,14 @@ gauges! {
         tree_bytes: Option<i64>,
         /// The limit for `tree_bytes`.
         max_tree_bytes: Option<i64>,
+        /// Estimated memory of all watches.
+        watch_memory_bytes: Option<i64>,
+        /// Memory of the requests and replies in buffers.
+        connection_buffer_bytes: Option<i64>,
+        /// Size of the writes received and not yet answered.
+        in_flight_write_bytes: Option<i64>,
+        /// Requests refused and connections closed at a limit.
+        client_limit_refusals: Option<i64>,
         /// Observers that sync from this follower; `None` if it accepts no observers.
         synced_observers: Option<i64>,
         /// The leader's gauges; `None` on other servers.
@@ -170,6 +178,10 @@ impl Gauges {
         self.each_plain(visit);
         for (name, value) in [
             ("quorum_size", self.quorum_size),
+            ("watch_memory_bytes", self.watch_memory_bytes),
+            ("connection_buffer_bytes", self.connection_buffer_bytes),
+            ("in_flight_write_bytes", self.in_flight_write_bytes),
+            ("client_limit_refusals", self.client_limit_refusals),
             ("differing_settings_count", self.differing_settings_count),
             ("client_cert_expiry_timestamp_seconds", self.client_cert_expiry_timestamp_seconds),
             ("quorum_cert_expiry_timestamp_seconds", self.quorum_cert_expiry_timestamp_seconds),
@@ -276,6 +288,22 @@ pub(crate) const OTHER_GAUGES: &[Declared] = &[
         "quorum_cert_expiry_timestamp_seconds",
         "tls",
         "Expiry of the certificate for members, or of its CA, as Unix time.",
+    ),
+    gauge("watch_memory_bytes", "connections", "Estimated memory of all watches."),
+    gauge(
+        "connection_buffer_bytes",
+        "connections",
+        "Memory of the requests and replies in buffers.",
+    ),
+    gauge(
+        "in_flight_write_bytes",
+        "connections",
+        "Size of the writes received and not yet answered.",
+    ),
+    gauge(
+        "client_limit_refusals",
+        "connections",
+        "Requests refused and connections closed at a limit.",
     ),
     gauge("synced_observers", "member", "Observers that are up to date."),
     gauge("learners", "leader", "Connected followers and observers."),

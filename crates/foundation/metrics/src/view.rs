@@ -209,6 +209,10 @@ mod tests {
             ring: Some(RingGauges::default()),
             alarms: Some(crate::AlarmGauges::default()),
             differing_settings_count: Some(0),
+            watch_memory_bytes: Some(0),
+            connection_buffer_bytes: Some(0),
+            in_flight_write_bytes: Some(0),
+            client_limit_refusals: Some(0),
             client_cert_expiry_timestamp_seconds: Some(0),
             quorum_cert_expiry_timestamp_seconds: Some(0),
             ..Gauges::default()

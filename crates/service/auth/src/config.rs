@@ -126,8 +126,23 @@ impl Config {
     /// The slow path of `permits`, for a znode that is not open to all.
     #[inline(never)]
     fn permits_some(&self, list: &[Acl], ids: &[Id], perms: i32) -> bool {
-        ids.iter().any(|id| id.scheme == "super")
-            || list.iter().any(|entry| entry.perms & perms != 0 && self.matches(&entry.id, ids))
+        if ids.iter().any(|id| id.scheme == "super") {
+            return true;
+        }
+        let mut granting = list.iter().filter(|entry| entry.perms & perms != 0);
+        if list.len().min(ids.len()) <= COMPARED_IN_PAIRS_MAX {
+            return granting.any(|entry| self.matches(&entry.id, ids));
+        }
+        // A client can add any number of digest identities, but only a few of the other schemes.
+        let is_digest = |id: &&Id| id.scheme == "digest";
+        let digests: BTreeSet<&str> = ids.iter().filter(is_digest).map(|id| &*id.id).collect();
+        let others: Vec<Id> = ids.iter().filter(|id| !is_digest(id)).cloned().collect();
+        granting.any(|entry| match self.scheme(&entry.id.scheme) {
+            Some(Scheme::Digest) => digests.contains(&*entry.id.id),
+            Some(Scheme::Ip | Scheme::X509(_) | Scheme::Sasl(_) | Scheme::Ensemble(_)) | None => {
+                self.matches(&entry.id, &others)
+            }
+        })
     }
 
     /// The ids of a newly accepted connection.
@@ -297,6 +312,10 @@ fn add(ids: &mut Vec<Id>, id: Id) {
         ids.push(id);
     }
 }
+
+/// With more ACL entries and more identities than this, an ACL check indexes the identities instead
+/// of comparing each of them with each entry.
+const COMPARED_IN_PAIRS_MAX: usize = 16;
 
 #[cfg(test)]
 mod tests;

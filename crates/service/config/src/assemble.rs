@@ -19,8 +19,8 @@ use crate::directories;
 use crate::ensemble::{self, Clients, Environment};
 use crate::error::{At, Error};
 use crate::model::{
-    Config, ConnectionThrottle, Containers, Features, Limits, Listen, RequestThrottle, Sessions,
-    SnapshotCompression, Speaks, Storage, Words,
+    Config, ConnectionResources, ConnectionThrottle, Containers, Features, Limits, Listen,
+    RequestThrottle, Sessions, SnapshotCompression, Speaks, Storage, Words,
 };
 use crate::settings::{Settings, millis};
 
@@ -218,6 +218,17 @@ fn limits(settings: &Settings) -> Limits {
             session_ephemeral_bytes: settings.size_if_set("quorate.maxEphemeralBytesPerSession"),
             ephemeral_bytes: settings.size_if_set("quorate.maxEphemeralBytes"),
             extra_work_bytes: settings.size_if_set("quorate.maxExtraWorkBytes"),
+        },
+        held: ConnectionResources {
+            watch_bytes: settings.size_if_set("quorate.maxWatchMemory"),
+            session_watch_bytes: settings.size_if_set("quorate.maxSessionWatchMemory"),
+            buffer_bytes: settings.size_if_set("quorate.maxBufferMemory"),
+            unread_bytes: settings.size_if_set("quorate.maxUnreadBytes"),
+            reply_bytes: settings.size_if_set("quorate.maxReplyBytes"),
+            in_flight_bytes: settings.size_if_set("quorate.maxInFlightBytes"),
+            identities: settings.count("quorate.maxIdentities"),
+            identity_bytes: settings.count("quorate.maxIdentityBytes"),
+            abandoned_sessions: settings.count("quorate.maxAbandonedSessions"),
         },
         connections_per_address: settings.count_unless_off("maxClientCnxns"),
         connections: settings.count_unless_off("maxCnxns"),

@@ -166,6 +166,7 @@ pub struct Group {
 pub const GROUPS: &[Group] = &[
     Group { title: "Storage", rows: storage::ROWS },
     Group { title: "Client connections", rows: connections::ROWS },
+    Group { title: "Limits of connections", rows: connections::LIMITS },
     Group { title: "Throttling", rows: connections::THROTTLING },
     Group { title: "Memory and stored data", rows: limits::ROWS },
     Group { title: "Features and access", rows: features::ROWS },

@@ -38,11 +38,11 @@ pub use ensemble::ReadFile;
 pub use error::{At, Error, Errors, Warning};
 pub use flags::from_jvm_flags;
 pub use model::{
-    Admin, Audit, Auth, BetweenServers, Certificates, Config, ConnectionThrottle, Containers,
-    DigestAlgorithm, Encryption, Engine, Ensemble, Features, Files, FurtherSchemes, HttpAccess,
-    Kerberos, Limits, Listen, Logins, MemberGuests, MemberLogins, MetricsPort, OwnLogin,
-    RequestThrottle, Secret, Sessions, SnapshotCompression, Speaks, Storage, Times, Tls, Udp,
-    Users, Web, Words, WriteLimits,
+    Admin, Audit, Auth, BetweenServers, Certificates, Config, ConnectionResources,
+    ConnectionThrottle, Containers, DigestAlgorithm, Encryption, Engine, Ensemble, Features, Files,
+    FurtherSchemes, HttpAccess, Kerberos, Limits, Listen, Logins, MemberGuests, MemberLogins,
+    MetricsPort, OwnLogin, RequestThrottle, Secret, Sessions, SnapshotCompression, Speaks, Storage,
+    Times, Tls, Udp, Users, Web, Words, WriteLimits,
 };
 pub use sources::{Loaded, Sources};
 pub use start_script::{Launcher, START_SCRIPTS, Script, Variable, client_flags, variable_after};

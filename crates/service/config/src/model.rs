@@ -177,6 +177,30 @@ pub struct Sessions {
     pub timeout_max: Duration,
 }
 
+/// Limits on what connections hold. Sizes are in bytes. The server derives those that are `None`
+/// from its memory budget.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ConnectionResources {
+    /// The watches of all connections (`quorate.maxWatchMemory`).
+    pub watch_bytes: Option<u64>,
+    /// The watches of one connection (`quorate.maxSessionWatchMemory`).
+    pub session_watch_bytes: Option<u64>,
+    /// The buffers of all connections (`quorate.maxBufferMemory`).
+    pub buffer_bytes: Option<u64>,
+    /// The unread output of one connection (`quorate.maxUnreadBytes`).
+    pub unread_bytes: Option<u64>,
+    /// One reply (`quorate.maxReplyBytes`).
+    pub reply_bytes: Option<u64>,
+    /// The unanswered writes of all connections (`quorate.maxInFlightBytes`).
+    pub in_flight_bytes: Option<u64>,
+    /// The number of identities of one connection (`quorate.maxIdentities`).
+    pub identities: u32,
+    /// The encoded identities of one connection (`quorate.maxIdentityBytes`).
+    pub identity_bytes: u32,
+    /// The number of abandoned sessions of one address (`quorate.maxAbandonedSessions`).
+    pub abandoned_sessions: u32,
+}
+
 /// Limits on sizes, connections and requests, and what happens when they are exceeded.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Limits {
@@ -185,6 +209,8 @@ pub struct Limits {
     pub memory_budget_bytes: Option<u64>,
     /// The limits on what clients store in the tree.
     pub writes: WriteLimits,
+    /// What connections may hold.
+    pub held: ConnectionResources,
     /// The maximum number of connections from one IP address (`maxClientCnxns`). Clients behind the
     /// same proxy or NAT share an address.
     pub connections_per_address: Option<u32>,

@@ -44,8 +44,8 @@ pub use broadcast::Proposal;
 pub use clients::{Clients, NoClients};
 pub use config::{Config, LocalSessions, ReaperConfig};
 pub use connection::{
-    Access, Connection, Desk, Latency, OUTBOX_MAX_BYTES, OUTBOX_PAUSE_BYTES, Reply, Stats, Tally,
-    Then, WatchSource,
+    Access, Connection, ConnectionLimits, Desk, Latency, Limit, OUTBOX_MAX_BYTES,
+    OUTBOX_PAUSE_BYTES, Reply, Stats, TURN_WORK, Tally, Then, WatchSource,
 };
 pub use frames::{Frame, FrameError, Frames};
 pub use keeper::{Files, Keeper, Message, Outgoing, Refused, Section, replay};

@@ -4,6 +4,7 @@
 //! two vectors are reused, so a request costs one copy of its body and no allocation.
 
 use crate::Access;
+use crate::connection::limits::encoded_size;
 use base::{ConnectionId, SessionId, Time};
 use std::ops::Range;
 use std::sync::Arc;
@@ -80,6 +81,16 @@ impl Submissions {
     #[must_use]
     pub fn len(&self) -> usize {
         self.items.len()
+    }
+
+    /// The number of writes, and their total size with the identities that each of them carries.
+    #[must_use]
+    pub fn writes(&self) -> (usize, usize) {
+        let writes = self.items.iter().filter(|item| matches!(item.ask, Ask::Write(_)));
+        writes.fold((0, self.bodies.len()), |(count, bytes), item| {
+            // Most clients have only their address, whose size does not matter.
+            (count + 1, bytes + if item.ids.len() > 1 { encoded_size(&item.ids) } else { 0 })
+        })
     }
 
     /// The requests with their bodies.

@@ -3,6 +3,7 @@
 
 mod admission;
 mod audit;
+mod connection_limits;
 mod ensemble;
 mod harness;
 mod identities;

@@ -3,8 +3,10 @@
 //! A watch is one bit per (path, connection, mode). It is stored in one of two managers: the data
 //! manager (getData, exists, addWatch) or the child manager (getChildren, persistent addWatch).
 //! Watches belong to a connection and are removed with it. Invariant: a path is in a connection's
-//! index if and only if the connection is in the path's entry.
+//! index if and only if the connection is in the path's entry. The exception is a closed
+//! connection whose watches are being removed in slices.
 
+mod removal;
 mod usage;
 
 pub use usage::WatchUsage;
@@ -13,7 +15,7 @@ use base::ConnectionId;
 use metrics::{Distribution, Metrics};
 use rustc_hash::FxHashMap;
 use sorted::{SortedMap, SortedSet};
-use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::sync::Arc;
 use wire::{AddWatchMode, EventType, WatcherType};
 
@@ -73,9 +75,12 @@ struct Manager {
     path_bytes: usize,
     /// The number of (path, connection) pairs.
     watches: usize,
-    /// The number of recursive watches. If there are none, an event does not need to look for
-    /// watches on the ancestors of its path.
-    recursive: usize,
+    /// The number of recursive watches for each length of their paths. An event looks up only the
+    /// ancestors of these lengths, because hashing all ancestors of a deep path takes quadratic
+    /// time.
+    recursive: SortedMap<usize, usize>,
+    /// Closed connections, with the paths from which they are not removed yet.
+    closed: Vec<(ConnectionId, SortedSet<Arc<str>>)>,
 }
 
 /// All watches of this server's connections.
@@ -148,12 +153,6 @@ impl Watches {
         }
     }
 
-    /// Removes all watches of a closed connection.
-    pub fn remove_connection(&mut self, connection: ConnectionId) {
-        self.data.remove_connection(connection);
-        self.child.remove_connection(connection);
-    }
-
     /// Returns the connections that get this event for `path`, without duplicates. One-shot watches
     /// are removed.
     pub fn triggered(&mut self, event: EventType, path: &str) -> &[ConnectionId] {
@@ -199,8 +198,13 @@ impl Watches {
         self.data.watches + self.child.watches
     }
 
-    /// The watches of a connection: each one's path and the name of its kind.
-    pub fn of(&self, connection: ConnectionId) -> impl Iterator<Item = (&str, &'static str)> {
+    /// The watches of a connection: each one's path and the name of its kind. Only the first
+    /// `paths_max` paths of each manager are visited.
+    pub fn of(
+        &self,
+        connection: ConnectionId,
+        paths_max: usize,
+    ) -> impl Iterator<Item = (&str, &'static str)> {
         let kinds = [
             (&self.child, STANDARD, "children"),
             (&self.data, PERSISTENT, "persistent"),
@@ -209,7 +213,8 @@ impl Watches {
         ];
         kinds.into_iter().flat_map(move |(manager, mode, name)| {
             let paths = manager.connections.get(&connection).into_iter().flat_map(|of| &of.paths);
-            let paths = paths.filter(move |path| manager.modes(connection, path).has(mode));
+            let paths =
+                paths.take(paths_max).filter(move |path| manager.modes(connection, path).has(mode));
             paths.map(move |path| (&**path, name))
         })
     }
@@ -220,11 +225,21 @@ impl Watches {
         (self.data.connections.len(), self.data.paths.len(), self.data.watches)
     }
 
-    /// For `wchc` and `wchp`: the data manager's paths by connection.
+    /// For `wchc` and `wchp`: the connections that have data watches.
     #[must_use]
-    pub fn data_by_connection(&self) -> BTreeMap<ConnectionId, Vec<Arc<str>>> {
-        let paths = |set: &Watched| set.paths.iter().map(Arc::clone).collect();
-        sorted::insert_all(self.data.connections.iter().map(|(c, set)| (*c, paths(set))))
+    pub fn data_connections(&self) -> SortedSet<ConnectionId> {
+        self.data.connections.keys().copied().collect()
+    }
+
+    /// The paths of a connection's data watches in order, beginning after the path `after`.
+    pub fn data_paths(
+        &self,
+        connection: ConnectionId,
+        after: Option<&str>,
+    ) -> impl Iterator<Item = &Arc<str>> {
+        let range = (after.map_or(Bound::Unbounded, Bound::Excluded), Bound::Unbounded);
+        let watched = self.data.connections.get(&connection);
+        watched.map(|watched| watched.paths.range::<str, _>(range)).into_iter().flatten()
     }
 }
 
@@ -233,16 +248,20 @@ impl Manager {
         let before = match self.paths.get_mut(path) {
             Some(watchers) => watchers.add(connection, mode),
             None => {
+                if mode.has(RECURSIVE) {
+                    self.add_recursive(path);
+                }
                 let path: Arc<str> = Arc::from(path);
                 self.connections.entry(connection).or_default().insert(&path);
                 self.path_bytes += path.len();
                 self.paths.insert(path, Watchers::One(connection, mode));
                 self.watches += 1;
-                self.recursive += usize::from(mode.has(RECURSIVE));
                 return;
             }
         };
-        self.recursive += usize::from(mode.has(RECURSIVE) && !before.has(RECURSIVE));
+        if mode.has(RECURSIVE) && !before.has(RECURSIVE) {
+            self.add_recursive(path);
+        }
         if before == Modes::default() {
             self.watches += 1;
             let (path, _) = self.paths.get_key_value(path).expect("found above");
@@ -262,7 +281,6 @@ impl Manager {
         }
         let left = before.without(modes);
         watchers.set(connection, left);
-        self.recursive -= usize::from(before.has(RECURSIVE) && !left.has(RECURSIVE));
         if left == Modes::default() {
             self.watches -= 1;
             if watchers.is_empty() {
@@ -270,7 +288,22 @@ impl Manager {
             }
             self.leave(connection, path);
         }
+        if before.has(RECURSIVE) && !left.has(RECURSIVE) {
+            self.remove_recursive(path);
+        }
         true
+    }
+
+    fn add_recursive(&mut self, path: &str) {
+        *self.recursive.entry(path.len()).or_default() += 1;
+    }
+
+    fn remove_recursive(&mut self, path: &str) {
+        let count = self.recursive.get_mut(&path.len()).expect("each recursive watch is counted");
+        *count -= 1;
+        if *count == 0 {
+            self.recursive.remove(&path.len());
+        }
     }
 
     fn remove_path(&mut self, path: &str) {
@@ -288,28 +321,17 @@ impl Manager {
         }
     }
 
-    fn remove_connection(&mut self, connection: ConnectionId) {
-        for path in self.connections.remove(&connection).unwrap_or_default().paths {
-            let Some(watchers) = self.paths.get_mut(&path) else { continue };
-            let before = watchers.modes(connection);
-            watchers.set(connection, Modes::default());
-            self.watches -= 1;
-            self.recursive -= usize::from(before.has(RECURSIVE));
-            if watchers.is_empty() {
-                self.remove_path(&path);
-            }
-        }
-    }
-
     fn trigger(&mut self, path: &str, hit: &mut Vec<ConnectionId>) {
         if self.paths.is_empty() {
             return;
         }
         self.trigger_here(path, hit);
-        if self.recursive > 0 {
+        if !self.recursive.is_empty() {
             let mut ancestor = path;
             while let Some(parent) = parent_of(ancestor) {
-                if let Some(watchers) = self.paths.get(parent) {
+                if self.recursive.contains_key(&parent.len())
+                    && let Some(watchers) = self.paths.get(parent)
+                {
                     watchers.each(|c, modes| {
                         if modes.has(RECURSIVE) {
                             hit.push(c)

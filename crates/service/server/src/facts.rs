@@ -303,15 +303,32 @@ impl Facts {
 
     /// The paths on which each session has data watches.
     fn data_watches(&self) -> SortedMap<SessionId, Vec<Arc<str>>> {
-        let by_connection = lock(&self.service.hub.watches).data_by_connection();
+        let connections = lock(&self.service.hub.watches).data_connections();
         let session_of = |id: ConnectionId| {
             let entry = self.service.hub.table.entries().get(id).map(Arc::clone)?;
             let session = entry.lock().connection.session();
             Some(session)
         };
-        self.yielding(by_connection)
-            .filter_map(|(connection, paths)| Some((session_of(connection)?, paths)))
+        self.yielding(connections)
+            .filter_map(|id| Some((session_of(id)?, self.data_paths(id))))
             .collect()
+    }
+
+    /// Locking the watches blocks writes, so a connection's paths are copied in pages.
+    fn data_paths(&self, id: ConnectionId) -> Vec<Arc<str>> {
+        let mut paths: Vec<Arc<str>> = Vec::new();
+        loop {
+            let (last, before) = (paths.last().cloned(), paths.len());
+            paths.reserve(PATHS_PER_PAGE);
+            let watches = lock(&self.service.hub.watches);
+            paths.extend(watches.data_paths(id, last.as_deref()).take(PATHS_PER_PAGE).cloned());
+            drop(watches);
+            if paths.len() < before + PATHS_PER_PAGE {
+                paths.shrink_to_fit();
+                return paths;
+            }
+            std::thread::yield_now();
+        }
     }
 }
 
@@ -366,6 +383,8 @@ fn size_of(dir: &Path) -> u64 {
     entries.iter().map(|entry| entry.len).sum()
 }
 
+/// The number of watched paths that are copied while the watches stay locked.
+const PATHS_PER_PAGE: usize = 4096;
 /// About 50 µs of work.
 const LINES_PER_YIELD: usize = 32;
 /// A listing stops yielding after this time. On a saturated machine each yield costs a time slice,

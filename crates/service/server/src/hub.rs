@@ -13,22 +13,33 @@
 //! workers share a shard. The member applies at most 256 transactions before it lets readers in
 //! again.
 
+use crate::clock::Clock;
 use crate::counters::Counters;
+use crate::limits::ResourceLimits;
+use crate::limits::buffers::{Buffers, GRANULE};
 use crate::published::Published;
 use crate::service::Worker;
 use crate::sync::{StopOnPanic, lock, must};
 use crate::table::{Entries, Entry, Table};
 use base::{ConnectionId, Time};
 use crossbeam_utils::sync::{ShardedLock, ShardedLockReadGuard};
-use keeper::{Clients, Connection, Watches};
+use keeper::{Clients, Connection, Limit, Watches};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use tree::Tree;
 
 /// The shared state.
 pub(crate) struct Hub {
     tree: ShardedLock<Tree>,
     pub(crate) watches: Mutex<Watches>,
+    /// Whether a task is removing the watches of closed connections. It changes only while the
+    /// watches are locked.
+    is_sweeping: AtomicBool,
     pub(crate) table: Table,
+    pub(crate) limits: ResourceLimits,
+    pub(crate) buffers: Buffers,
+    clock: Clock,
     /// Counters that are updated after the member has replied.
     pub(crate) counters: Mutex<Counters>,
     /// Empty, and kept only to reuse its allocation. Only the member's driver uses it.
@@ -36,11 +47,20 @@ pub(crate) struct Hub {
 }
 
 impl Hub {
+    /// A hub for a tree that no clients use.
     pub(crate) fn new(tree: Tree) -> Hub {
+        Hub::with_limits(tree, ResourceLimits::default(), Clock::start())
+    }
+
+    pub(crate) fn with_limits(tree: Tree, limits: ResourceLimits, clock: Clock) -> Hub {
         Hub {
             tree: ShardedLock::new(tree),
             watches: Mutex::default(),
+            is_sweeping: AtomicBool::new(false),
             table: Table::default(),
+            limits,
+            buffers: Buffers::new(limits.buffer_bytes),
+            clock,
             counters: Mutex::default(),
             touched: Mutex::default(),
         }
@@ -54,6 +74,54 @@ impl Hub {
     /// Marks all connected clients as active at `now`.
     pub(crate) fn hear_all(&self, now: Time) {
         self.table.entries().each(|entry| entry.lock().connection.hear(now));
+    }
+
+    /// Closes a connection because of a limit. The caller must not have locked any connection.
+    pub(crate) fn abort(&self, id: ConnectionId, limit: Limit) {
+        let entry = self.table.entries().get(id).map(Arc::clone);
+        if let Some(entry) = entry {
+            entry.lock().connection.abort(limit);
+            entry.wake();
+        }
+    }
+
+    /// Disconnects the clients with the most watches until the sum is within its limit. The caller
+    /// must hold no lock.
+    pub(crate) fn limit_watches(&self) {
+        loop {
+            let largest = lock(&self.watches).largest_if_above(self.limits.watch_bytes);
+            let Some(largest) = largest else { return };
+            self.abort(largest, Limit::TotalWatches);
+            lock(&self.watches).release(largest);
+        }
+    }
+
+    /// Removes the watches of a closed connection. If there are many, a task removes them in
+    /// slices, and pauses in between so that writes get the lock.
+    pub(crate) fn remove_watches(self: &Arc<Self>, id: ConnectionId) {
+        let mut watches = lock(&self.watches);
+        watches.release(id);
+        if !watches.sweep() {
+            return;
+        }
+        let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
+        if self.is_sweeping.swap(true, Ordering::Relaxed) {
+            return;
+        }
+        drop(watches);
+        let hub = Arc::clone(self);
+        runtime.spawn(base::boxed(async move {
+            while hub.sweep() {
+                tokio::time::sleep(SWEEP_PAUSE).await;
+            }
+        }));
+    }
+
+    fn sweep(&self) -> bool {
+        let mut watches = lock(&self.watches);
+        let has_more = watches.sweep();
+        self.is_sweeping.store(has_more, Ordering::Relaxed);
+        has_more
     }
 
     /// Wakes the connections that have new output, and counts their activity.
@@ -93,7 +161,7 @@ impl node::Shared for SharedHub {
         let result = {
             let tree = hub.tree();
             let entries = hub.table.entries();
-            let mut clients = TableClients { entries, touched: &mut touched, published };
+            let mut clients = TableClients { hub, entries, touched: &mut touched, published };
             act(&tree, &mut clients)
         };
         hub.wake(touched);
@@ -108,8 +176,11 @@ impl node::Shared for SharedHub {
             let mut tree = must(hub.tree.write());
             let entries = hub.table.entries();
             let mut watches = lock(&hub.watches);
-            let mut clients = TableClients { entries, touched: &mut touched, published };
-            act(&mut tree, &mut watches, &mut clients)
+            let mut clients = TableClients { hub, entries, touched: &mut touched, published };
+            let result = act(&mut tree, &mut watches, &mut clients);
+            // Reads that waited for a write may have set watches.
+            watches.enforce(hub.limits.watch_bytes, &mut clients);
+            result
         };
         hub.wake(touched);
         result
@@ -117,6 +188,7 @@ impl node::Shared for SharedHub {
 }
 
 struct TableClients<'a> {
+    hub: &'a Hub,
     entries: Entries<'a>,
     touched: &'a mut Vec<Arc<Entry>>,
     published: &'a Published,
@@ -129,6 +201,14 @@ impl Clients for TableClients<'_> {
         act(&mut state.connection);
         if !std::mem::replace(&mut state.touched, true) {
             self.touched.push(Arc::clone(entry));
+        }
+        // One write can notify thousands of clients, so the sum cannot wait for their tasks.
+        if state.connection.output_bytes() >= GRANULE {
+            let losers = self.hub.buffers.count(&mut state, || self.hub.clock.now());
+            drop(state);
+            for loser in losers {
+                self.with(loser, &mut |connection| connection.abort(Limit::TotalBuffers));
+            }
         }
     }
 
@@ -146,3 +226,6 @@ impl Clients for TableClients<'_> {
         self.with_all(&mut |connection| connection.close());
     }
 }
+
+/// The pause between two slices of removing watches.
+const SWEEP_PAUSE: Duration = Duration::from_micros(500);

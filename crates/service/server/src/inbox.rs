@@ -10,13 +10,22 @@
 use crate::peers::LinkEvent;
 use crate::sync::lock;
 use keeper::Submissions;
+use std::collections::VecDeque;
 use std::sync::Mutex;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 
 /// The member's input queue.
 #[derive(Debug, Default)]
 pub(crate) struct Inbox {
     waiting: Mutex<Waiting>,
+    /// For each large batch of writes in flight, oldest first: the value of `submitted` at its end,
+    /// and its size. Locked after `waiting`.
+    batches: Mutex<VecDeque<(u64, usize)>>,
+    /// The number of writes that were ever submitted. Changes only while `waiting` is locked.
+    submitted: AtomicU64,
+    /// The total size of `batches`. The writes of a connection count until the member has answered
+    /// them, even if the connection has closed.
+    in_flight_bytes: AtomicUsize,
     /// Whether `waiting` holds anything, so that threads can check without the lock. It may be
     /// spuriously true, but does not stay false while work is pending.
     is_pending: AtomicBool,
@@ -41,7 +50,14 @@ impl Inbox {
     /// Adds a connection's requests. The caller must hold the connection's lock. Otherwise another
     /// batch of the same session could overtake this one.
     pub(crate) fn submit(&self, submissions: &mut Submissions) {
+        let (writes, bytes) = submissions.writes();
         let mut waiting = lock(&self.waiting);
+        let submitted = self.submitted.load(Ordering::Relaxed) + writes as u64;
+        self.submitted.store(submitted, Ordering::Relaxed);
+        if bytes >= COUNTED_MIN_BYTES {
+            lock(&self.batches).push_back((submitted, bytes));
+            self.in_flight_bytes.fetch_add(bytes, Ordering::Relaxed);
+        }
         self.outstanding.fetch_add(submissions.len(), Ordering::Relaxed);
         waiting.submissions.append(submissions);
         self.is_pending.store(true, Ordering::SeqCst);
@@ -82,7 +98,22 @@ impl Inbox {
     /// Records, after a round, how many requests the member has in flight.
     pub(crate) fn member_has(&self, outstanding: usize) {
         let waiting = lock(&self.waiting);
-        self.outstanding.store(outstanding + waiting.submissions.len(), Ordering::Relaxed);
+        let outstanding = outstanding + waiting.submissions.len();
+        self.outstanding.store(outstanding, Ordering::Relaxed);
+        if self.in_flight_bytes() > 0 {
+            // Writes are answered in about the order of their submission.
+            let answered =
+                self.submitted.load(Ordering::Relaxed).saturating_sub(outstanding as u64);
+            let mut batches = lock(&self.batches);
+            while let Some((_, bytes)) = batches.pop_front_if(|(end, _)| *end <= answered) {
+                self.in_flight_bytes.fetch_sub(bytes, Ordering::Relaxed);
+            }
+        }
+    }
+
+    /// The size of the submitted writes without a reply, apart from small batches.
+    pub(crate) fn in_flight_bytes(&self) -> usize {
+        self.in_flight_bytes.load(Ordering::Relaxed)
     }
 
     /// The number of submitted requests without a reply.
@@ -90,3 +121,6 @@ impl Inbox {
         self.outstanding.load(Ordering::Relaxed)
     }
 }
+
+/// Smaller batches are not counted by size, because `globalOutstandingLimit` bounds their number.
+const COUNTED_MIN_BYTES: usize = 1024;

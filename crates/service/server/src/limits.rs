@@ -1,10 +1,17 @@
 //! The limits that protect the server from its clients: the number of connections, the rate of new
-//! sessions, and the total memory of large requests.
+//! sessions, and the total memory of large requests. The submodules limit what connections hold.
+
+mod abandoned;
+pub(crate) mod buffers;
+mod resources;
+
+pub(crate) use resources::ResourceLimits;
 
 use crate::clock::Clock;
 use crate::counters::Counters;
 use crate::settings::Settings;
 use crate::sync::lock;
+use abandoned::Abandoned;
 use base::{Rng, Time};
 use keeper::ConnectThrottle;
 use rustix::process::{Resource, getrlimit};
@@ -28,6 +35,7 @@ pub(crate) struct Limits {
     open: AtomicUsize,
     large: AtomicU64,
     throttle: Mutex<ConnectThrottle>,
+    pub(crate) abandoned: Mutex<Abandoned>,
     /// Counters for threads other than workers, and for connections that have no worker yet.
     pub(crate) counters: Mutex<Counters>,
 }
@@ -58,6 +66,7 @@ impl Limits {
             open: AtomicUsize::new(0),
             large: AtomicU64::new(0),
             throttle: Mutex::new(ConnectThrottle::new(settings.throttle(), clock.now(), rng)),
+            abandoned: Mutex::default(),
             counters: Mutex::default(),
         }
     }

@@ -241,6 +241,12 @@ impl Acceptor {
 fn admit(service: &Service, remote: SocketAddr, log: &mut LogLimiter) -> bool {
     let Err(refusal) = service.limits.enter(remote.ip()) else { return true };
     lock(&service.limits.counters).metrics.counters.connection_rejected += 1;
+    let limit = match refusal {
+        Refusal::PerAddress(max) => ("maxClientCnxns", max as usize),
+        Refusal::Total(max) => ("maxCnxns", max as usize),
+    };
+    service.log_closing(limit, base::SessionId::NONE, remote);
+    // Operators search their logs for ZooKeeper's wording.
     if let Some(more) = log.speak() {
         let ip = remote.ip();
         match refusal {

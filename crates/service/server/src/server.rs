@@ -29,7 +29,7 @@ use crate::hub::{Hub, SharedHub};
 use crate::inbox::Inbox;
 use crate::journalist::{self, Journalist};
 use crate::ledger::DiskLedger;
-use crate::limits::Limits;
+use crate::limits::{Limits, ResourceLimits};
 use crate::listener::{self, Port};
 use crate::oracle;
 use crate::peers::{LinkContext, PeerSettings, Peers, WorkerRuntime};
@@ -354,7 +354,7 @@ where
         options.incarnation = taken.map_err(RecoverError::Storage)?;
     }
     let Found { tree, slots, restored, start, took } = found;
-    let hub = Arc::new(Hub::new(tree));
+    let hub = Arc::new(Hub::with_limits(tree, ResourceLimits::new(&settings), clock));
     let snapshots = if settings.keeps_nothing() {
         Snapshots::none()
     } else {

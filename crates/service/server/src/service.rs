@@ -12,6 +12,7 @@ use crate::failure::Failure;
 use crate::hub::Hub;
 use crate::inbox::Inbox;
 use crate::journalist::Journalist;
+use crate::limit_log::LimitReached;
 use crate::limits::Limits;
 use crate::listener::{self, Port};
 use crate::peers::PeerTls;
@@ -28,6 +29,7 @@ use base::{ConnectionId, SessionId, Time};
 use config::Speaks;
 use four_letter_words::Mode;
 use keeper::{Ask, Ids, Origin, Submissions};
+use std::net::SocketAddr;
 use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, TryLockError};
@@ -130,6 +132,18 @@ impl Drop for Seat {
 impl Service {
     pub(crate) fn is_stopping(&self) -> bool {
         self.stopping.load(Ordering::Relaxed)
+    }
+
+    /// Logs that a client's connection is closed because of the limit with this key and value.
+    #[cold]
+    pub(crate) fn log_closing(
+        &self,
+        (limit, max): (&'static str, usize),
+        session: SessionId,
+        remote: SocketAddr,
+    ) {
+        let (max, action, address) = (max as u64, "closed the connection", Some(remote.ip()));
+        self.published.limit_log.log(LimitReached { limit, max, action, session, address });
     }
 
     /// Tells the member that the connection `id` has closed, if it had a session.

@@ -6,6 +6,7 @@
 //! Invariant: the id of a closed connection matches nothing, even after its slot is reused.
 //! Otherwise a client could get the reply to another client's request.
 
+use crate::limits::buffers::Share;
 use crate::service::Worker;
 use crate::sync::must;
 use crate::top::Traffic;
@@ -35,6 +36,8 @@ pub(crate) struct State {
     pub(crate) is_sending: bool,
     /// Whether the client has connected to the port that accepts only TLS.
     pub(crate) is_at_secure_port: bool,
+    /// `None` if the connection has no task, as for a restore, or if its task has left.
+    pub(crate) share: Option<Share>,
     pub(crate) traffic: Traffic,
 }
 
@@ -109,6 +112,7 @@ impl Table {
             touched: false,
             is_sending: false,
             is_at_secure_port: false,
+            share: None,
             traffic: Traffic::default(),
         };
         let entry = Arc::new(Entry { state: Mutex::new(state), worker: Arc::clone(worker) });

@@ -8,6 +8,7 @@ mod full_disk;
 mod limits;
 mod moving;
 mod reconfiguration;
+mod resources;
 mod secure;
 mod slow_disk;
 mod space;

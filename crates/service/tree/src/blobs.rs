@@ -70,6 +70,11 @@ impl Blobs {
         }
     }
 
+    /// Whether any blob is longer than [`SMALL_MAX`].
+    pub(crate) fn has_large(&self) -> bool {
+        self.large.len() > self.large_spare.len()
+    }
+
     /// Stores a blob, and returns its handle.
     pub(crate) fn insert(&mut self, name: &[u8], owner: i64, data: Option<&[u8]>) -> u32 {
         self.store(head_size(name, owner) + tail_size(data), |out| {

@@ -22,6 +22,13 @@ use std::sync::OnceLock;
 use wire::{Excerpt, split_sequential};
 
 impl Tree {
+    /// Like [`Tree::put_children`], but stops and returns false as soon as the vector exceeds
+    /// `size_max` bytes. The caller then discards what was appended.
+    #[must_use]
+    pub fn put_children_within(&self, node: NodeIndex, size_max: usize, out: &mut Vec<u8>) -> bool {
+        self.nodes.put_children(node.0, size_max, out)
+    }
+
     /// The names that follow the given child (`after`) in [`Tree::children`]; `None` if there is no
     /// such child. The order of existing children never changes.
     pub fn children_after(

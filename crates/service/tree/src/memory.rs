@@ -25,6 +25,12 @@ impl Tree {
             + self.acls.memory()
     }
 
+    /// Whether the name and data of any znode take more than 4 KiB.
+    #[must_use]
+    pub fn has_large_nodes(&self) -> bool {
+        self.nodes.has_large_blobs()
+    }
+
     /// The ephemeral znodes of one session.
     #[must_use]
     pub fn ephemeral_usage(&self, session: SessionId) -> EphemeralUsage {

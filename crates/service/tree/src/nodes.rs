@@ -46,6 +46,8 @@ pub(crate) struct Family {
     pub(crate) pzxid: i64,
     pub(crate) cversion: i32,
     pub(crate) children: u32,
+    /// The number of all nodes below this one. It is not maintained for the root.
+    descendants: u32,
     first: u32,
     /// The CRC-32 of the parent's path and data, so that adding a child need not rehash them.
     pub(crate) digest_prefix: u32,
@@ -77,8 +79,14 @@ impl Slot for Record {
 }
 
 impl Slot for Family {
-    const EMPTY: Family =
-        Family { pzxid: 0, cversion: 0, children: 0, first: NONE, digest_prefix: 0 };
+    const EMPTY: Family = Family {
+        pzxid: 0,
+        cversion: 0,
+        children: 0,
+        descendants: 0,
+        first: NONE,
+        digest_prefix: 0,
+    };
 
     fn link(&self) -> u32 {
         self.first
@@ -226,6 +234,7 @@ impl Nodes {
         family.children += 1;
         let children = family.children;
         self.listings.added(self.records[parent].family, children, node, name.as_bytes());
+        self.count_in_ancestors(parent, 1);
         self.records[node].next = next;
         if next != NONE {
             self.records[next].prev = node;
@@ -264,6 +273,7 @@ impl Nodes {
         if next != NONE {
             self.records[next].prev = prev;
         }
+        self.count_in_ancestors(parent, -1);
         let siblings = self.families_of(parent);
         siblings.children -= 1;
         let children = siblings.children;
@@ -276,6 +286,28 @@ impl Nodes {
         }
         self.records.remove(node);
         self.len -= 1;
+    }
+
+    /// Adds `change` to the number of descendants of `node` and of its ancestors.
+    #[inline]
+    fn count_in_ancestors(&mut self, mut node: u32, change: i32) {
+        while node != ROOT {
+            let Record { parent, family, .. } = self.records[node];
+            let count = &mut self.families[family].descendants;
+            *count = count.wrapping_add_signed(change);
+            node = parent;
+        }
+    }
+
+    pub(crate) fn descendants(&self, node: u32) -> usize {
+        if node == ROOT {
+            return self.len - 1;
+        }
+        self.family(node).map_or(0, |family| family.descendants as usize)
+    }
+
+    pub(crate) fn has_large_blobs(&self) -> bool {
+        self.blobs.has_large()
     }
 
     pub(crate) fn first_child(&self, node: u32) -> Option<u32> {
@@ -292,21 +324,36 @@ impl Nodes {
         std::iter::successors(first, |child| some(self.records[*child].next))
     }
 
-    /// Appends the children's names as a jute vector.
-    pub(crate) fn put_children(&self, node: u32, out: &mut Vec<u8>) {
-        let Some(family) = self.family(node) else { return put_int(out, 0) };
+    /// Appends the children's names as a jute vector. Stops and returns false if the vector takes
+    /// more than `size_max` bytes.
+    pub(crate) fn put_children(&self, node: u32, size_max: usize, out: &mut Vec<u8>) -> bool {
+        let Some(family) = self.family(node) else {
+            put_int(out, 0);
+            return true;
+        };
         let listing = self.cached(node).map(|cached| &cached.listing);
         if let Some(kept) = listing.and_then(OnceLock::get) {
-            return out.extend_from_slice(kept);
+            if kept.len() > size_max {
+                return false;
+            }
+            // Otherwise the stat that may follow would double the buffer.
+            out.reserve(kept.len() + size_of::<wire::Stat>());
+            out.extend_from_slice(kept);
+            return true;
         }
         let start = out.len();
         put_int(out, i32::try_from(family.children).unwrap_or(i32::MAX));
+        let end_max = start.saturating_add(size_max);
         for child in self.children(node) {
             put_buffer(out, Some(self.blobs.name(self.records[child].blob)));
+            if out.len() > end_max {
+                return false;
+            }
         }
         if let Some(listing) = listing {
             listing.get_or_init(|| out[start..].into());
         }
+        true
     }
 
     pub(crate) fn cached(&self, node: u32) -> Option<&Cached> {

@@ -198,7 +198,7 @@ impl Tree {
 
     /// Appends the vector of the children's names in reply format, in unspecified order.
     pub fn put_children(&self, node: NodeIndex, out: &mut Vec<u8>) {
-        self.nodes.put_children(node.0, out);
+        self.nodes.put_children(node.0, usize::MAX, out);
     }
 
     /// The node's ACL; `None` is the implicit open ACL, which allows everything.
@@ -236,10 +236,10 @@ impl Tree {
         }
     }
 
-    /// The number of descendants. Visits each of them.
+    /// The number of descendants. Takes constant time.
     #[must_use]
     pub fn descendants(&self, node: NodeIndex) -> usize {
-        if node.0 == ROOT { self.nodes.len() - 1 } else { self.nodes.subtree(node.0).count() - 1 }
+        self.nodes.descendants(node.0)
     }
 
     /// The digest of the whole tree; 0 if digests are disabled.

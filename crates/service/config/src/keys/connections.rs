@@ -2,9 +2,9 @@
 
 use super::Disposition::Honoured;
 use super::Fallback::{Derived, Is, Unset};
-use super::Kind::{Address, LenientBool, Ratio, Text};
+use super::Kind::{Address, Int, LenientBool, Ratio, Text};
 use super::Unit::{Bytes, Count, Milliseconds, Seconds};
-use super::{Key, NO_COMPONENT, PORT, any_int, ignored, ignored_unless, int, keys};
+use super::{Key, NO_COMPONENT, PORT, SIZE, any_int, ignored, ignored_unless, int, keys};
 
 pub(super) const ROWS: &[Key] = keys! {
     Own "clientPort" PORT, Unset, Honoured, "Port for clients; 0 is any free port";
@@ -54,6 +54,27 @@ pub(super) const ROWS: &[Key] = keys! {
         "Maximum dead watchers being cleaned up at once";
     Property "bitHashCacheSize" any_int(Count), Is("10"), ignored(NO_COMPONENT),
         "Cache of the optimized watch manager";
+};
+
+pub(super) const LIMITS: &[Key] = keys! {
+    Own "quorate.maxWatchMemory" SIZE, Derived("20% of the memory budget"), Honoured,
+        "Memory for all watches; beyond it the connection with the most is closed";
+    Own "quorate.maxSessionWatchMemory" SIZE, Derived("half of quorate.maxWatchMemory"), Honoured,
+        "Memory for the watches of one session; further watches are refused";
+    Own "quorate.maxBufferMemory" SIZE, Derived("10% of the memory budget, at least 8 x jute.maxbuffer"),
+        Honoured, "Memory for the buffers of all connections; beyond it the connection that has held the most for longest is closed";
+    Own "quorate.maxUnreadBytes" SIZE, Derived("quorate.maxReplyBytes + 8m, at least 64m"), Honoured,
+        "Replies and events that one client has not read; beyond it the connection is closed";
+    Own "quorate.maxReplyBytes" SIZE, Derived("3/4 of quorate.maxBufferMemory, at most 128m"), Honoured,
+        "Largest reply to getChildren, getEphemerals or multiRead; values above 1g mean 1g";
+    Own "quorate.maxInFlightBytes" SIZE, Derived("1/4 of quorate.maxBufferMemory, at most 16m"), Honoured,
+        "Size of this server's unanswered writes at which large requests wait; one connection gets a quarter";
+    Own "quorate.maxIdentities" int(1, Count), Is("1024"), Honoured,
+        "Identities of one connection, including its address";
+    Own "quorate.maxIdentityBytes" Int { min: 1024, max: 49_152, unit: Bytes }, Is("32768"), Honoured,
+        "Encoded size of the identities of one connection";
+    Own "quorate.maxAbandonedSessions" int(1, Count), Is("50000"), Honoured,
+        "Sessions that one address has left without closing them, until they time out; beyond it the address gets no new session";
 };
 
 pub(super) const THROTTLING: &[Key] = keys! {

@@ -9,10 +9,12 @@
 //!
 //! The bodies of waiting requests share one buffer, so a waiting request needs no allocation.
 
-use super::{Connection, Desk, OUTBOX_PAUSE_BYTES};
+use super::{Connection, Desk, Limit, OUTBOX_PAUSE_BYTES, TURN_WORK};
 use crate::submission::{Ask, Ids, Origin};
 use base::Time;
+use jute::Reader;
 use std::collections::VecDeque;
+use tree::Tree;
 use wire::OpCode;
 
 /// The requests of one connection that are not answered yet, oldest first.
@@ -32,6 +34,15 @@ pub(super) struct Gate {
     bodies_start: usize,
     /// The number of writes submitted to the member and not yet answered.
     submitted: usize,
+    /// The total size of those writes, each with its identities.
+    pub(super) in_flight_bytes: usize,
+    /// The size of the largest write since the gate was last empty.
+    write_size_max: usize,
+    /// The memory of earlier sets of identities that waiting requests may still refer to.
+    retained_bytes: usize,
+    /// Whether the oldest request is a read that waits for [`Connection::resume`]. No write is in
+    /// flight then, and none may be submitted, because it could be applied before the read.
+    pub(super) is_paused: bool,
     /// The total weight of the waiting reads, which reflects the possible size of their replies.
     reads_weight: usize,
     /// The number of writes held here and not yet submitted to the member.
@@ -53,11 +64,11 @@ pub(super) struct Waiting {
 
 #[derive(Debug)]
 enum Kind {
-    /// A write that was submitted to the member.
-    Submitted,
+    /// A write that was submitted to the member, with its share of `in_flight_bytes`.
+    Submitted { size: usize },
     /// A read. It runs once it is the oldest request and the read index round numbered `round` has
     /// completed. A `round` of 0 means that the read needs no read index.
-    Read { ids: Ids, round: u64 },
+    Read { ids: Ids, round: u64, weight: u8 },
     /// A write that is not submitted yet. Either too many earlier reads are waiting, or an earlier
     /// read is waiting for a read index.
     Held(Ids),
@@ -73,7 +84,21 @@ impl Gate {
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.waiting.len() >= WAITING_MAX || self.bodies.len() >= BODIES_MAX_BYTES
+        self.is_paused
+            || self.waiting.len() >= WAITING_MAX
+            || self.bodies.len() + self.retained_bytes >= BODIES_MAX_BYTES
+    }
+
+    /// The memory of the waiting requests.
+    pub(super) fn bytes(&self) -> usize {
+        self.bodies.capacity() + self.retained_bytes + self.waiting.len() * size_of::<Waiting>()
+    }
+
+    /// Counts the memory of identities that the connection replaces, if requests are waiting.
+    pub(super) fn retain_ids(&mut self, bytes: usize) {
+        if !self.is_empty() {
+            self.retained_bytes += bytes;
+        }
     }
 
     /// Whether a write may be submitted to the member although earlier reads are waiting.
@@ -82,18 +107,23 @@ impl Gate {
     }
 
     /// Records a write that was submitted to the member.
-    pub(super) fn submitted(&mut self, op: OpCode, xid: i32, arrived: Time) {
-        self.submitted += 1;
+    fn submitted(&mut self, op: OpCode, xid: i32, arrived: Time, size: usize) {
+        let kind = self.count_submitted(size);
         let at = self.bodies_start + self.bodies.len();
-        self.waiting.push_back(Waiting { op, xid, arrived, kind: Kind::Submitted, body: at..at });
+        self.waiting.push_back(Waiting { op, xid, arrived, kind, body: at..at });
+    }
+
+    fn count_submitted(&mut self, size: usize) -> Kind {
+        self.submitted += 1;
+        self.in_flight_bytes += size;
+        Kind::Submitted { size }
     }
 
     /// Removes the oldest request so that it can be answered; `None` unless it is a submitted
     /// write.
     pub(super) fn answer(&mut self) -> Option<Waiting> {
-        if !matches!(self.waiting.front()?.kind, Kind::Submitted) {
-            return None;
-        }
+        let Kind::Submitted { size } = self.waiting.front()?.kind else { return None };
+        self.in_flight_bytes -= size;
         self.submitted -= 1;
         let answered = self.waiting.pop_front();
         self.release();
@@ -102,9 +132,9 @@ impl Gate {
 
     fn keep(&mut self, op: OpCode, xid: i32, arrived: Time, kind: Kind, body: &[u8]) {
         match kind {
-            Kind::Read { .. } => self.reads_weight += weight(op),
+            Kind::Read { weight, .. } => self.reads_weight += usize::from(weight),
             Kind::Held(_) => self.held += 1,
-            Kind::Submitted => {}
+            Kind::Submitted { .. } => {}
         }
         let start = self.bodies_start + self.bodies.len();
         self.bodies.extend_from_slice(body);
@@ -120,6 +150,10 @@ impl Gate {
                 self.bodies_start += self.bodies.len();
                 self.bodies.clear();
                 self.bodies.shrink_to(BODIES_KEPT_BYTES);
+                (self.write_size_max, self.retained_bytes) = (0, 0);
+                if self.waiting.capacity() > WAITING_KEPT {
+                    self.waiting.shrink_to(WAITING_KEPT);
+                }
             }
             Some(front) => {
                 let passed = front.body.start - self.bodies_start;
@@ -130,13 +164,36 @@ impl Gate {
             }
         }
     }
+
+    /// How much a read counts towards [`READS_AHEAD_MAX`], by the size that its reply is expected
+    /// to have.
+    #[inline]
+    fn weight(&self, op: OpCode, body: &[u8], tree: &Tree) -> u8 {
+        use OpCode::{
+            GetChildren, GetChildren2, GetEphemerals, MultiRead, SetWatches, SetWatches2,
+        };
+        let node = || tree.find(&Reader::new(body).string().ok()??);
+        let size = if op == OpCode::GetData {
+            let node = tree.has_large_nodes().then(node).flatten();
+            // An earlier write of this session may be about to replace the data.
+            node.and_then(|node| tree.data(node)).map_or(0, <[u8]>::len).max(self.write_size_max)
+        } else if matches!(op, GetChildren | GetChildren2) {
+            node().map_or(0, |node| tree.num_children(node) * NAME_SIZE_EXPECTED)
+        } else if matches!(op, MultiRead | GetEphemerals | SetWatches | SetWatches2) {
+            usize::MAX
+        } else {
+            0
+        };
+        u8::try_from(1 + size / BYTES_PER_WEIGHT).unwrap_or(u8::MAX)
+    }
 }
 
 impl Connection {
     /// Queues a read that has to wait.
-    pub(super) fn keep_read(&mut self, op: OpCode, xid: i32, body: &[u8], now: Time) {
-        let kind = Kind::Read { ids: Ids::clone(&self.ids), round: 0 };
-        self.gate.keep(op, xid, now, kind, body);
+    pub(super) fn keep_read(&mut self, op: OpCode, xid: i32, body: &[u8], desk: &Desk<'_>) {
+        let weight = self.gate.weight(op, body, desk.tree);
+        let kind = Kind::Read { ids: Ids::clone(&self.ids), round: 0, weight };
+        self.gate.keep(op, xid, desk.now, kind, body);
     }
 
     /// Queues a linearizable read and requests a read index from the member. Until the member has
@@ -154,7 +211,8 @@ impl Connection {
             let origin = Origin { connection, session, xid, ids, arrived: desk.now };
             desk.submissions.ask(origin, Ask::ReadIndex);
         }
-        let kind = Kind::Read { ids: Ids::clone(&self.ids), round: self.gate.asked };
+        let weight = self.gate.weight(op, body, desk.tree);
+        let kind = Kind::Read { ids: Ids::clone(&self.ids), round: self.gate.asked, weight };
         self.gate.keep(op, xid, desk.now, kind, body);
     }
 
@@ -167,8 +225,9 @@ impl Connection {
 
     /// Submits a write to the member, or holds it here if it must not overtake the earlier reads.
     pub(super) fn submit(&mut self, op: OpCode, xid: i32, body: &[u8], desk: &mut Desk<'_>) {
+        self.gate.write_size_max = self.gate.write_size_max.max(body.len());
         if self.gate.is_open_for_writes() {
-            self.gate.submitted(op, xid, desk.now);
+            self.gate.submitted(op, xid, desk.now, body.len() + self.identity_bytes);
             let ids = &self.ids;
             let (connection, session, arrived) = (self.id, self.session, desk.now);
             let origin = Origin { connection, session, xid, ids, arrived };
@@ -183,17 +242,27 @@ impl Connection {
     /// reads.
     ///
     /// If a later write was already submitted, the reads must run now, because that write may be
-    /// applied next. If no later write was submitted, the reads stay paused for as long as the
-    /// client is not consuming its replies.
+    /// applied next. If no later write was submitted, the reads are paused when the client is not
+    /// consuming its replies, or when they have used up a turn.
     pub(super) fn drain_gate(&mut self, desk: &mut Desk<'_>) {
+        self.gate.is_paused = false;
+        let work_before = self.work;
         while let Some(front) = self.gate.waiting.front() {
+            let work = self.work - work_before;
             match front.kind {
-                Kind::Submitted => break,
+                Kind::Submitted { .. } => break,
                 Kind::Read { round, .. } if round > self.gate.confirmed => break,
+                Kind::Read { .. } if self.gate.submitted == 0 => {
+                    if work >= TURN_WORK || self.outbox.len() >= OUTBOX_PAUSE_BYTES {
+                        self.gate.is_paused = true;
+                        break;
+                    }
+                }
+                // The replies are far larger than their weights predicted, and cannot be delayed.
                 Kind::Read { .. }
-                    if self.gate.submitted == 0 && self.outbox.len() >= OUTBOX_PAUSE_BYTES =>
+                    if work.max(self.outbox.len() as u64) > self.limits.output_bytes as u64 =>
                 {
-                    break;
+                    return self.abort(Limit::Output);
                 }
                 Kind::Read { .. } | Kind::Held(_) => {}
             }
@@ -203,28 +272,29 @@ impl Connection {
             let start = self.gate.bodies_start;
             let body = &bodies[waiting.body.start - start..waiting.body.end - start];
             self.pass(&waiting, body, desk);
-            if self.gate.bodies_start == start {
-                self.gate.bodies = bodies;
+            if self.is_closed() {
+                return;
             }
+            self.gate.bodies = bodies;
             self.gate.release();
         }
     }
 
     fn pass(&mut self, waiting: &Waiting, body: &[u8], desk: &mut Desk<'_>) {
         match &waiting.kind {
-            Kind::Read { ids, .. } => {
-                self.gate.reads_weight -= weight(waiting.op);
+            Kind::Read { ids, weight, .. } => {
+                self.gate.reads_weight -= usize::from(*weight);
                 self.read(waiting.op, waiting.xid, body, ids, waiting.arrived, desk);
             }
             Kind::Held(ids) => {
                 self.gate.held -= 1;
-                self.gate.submitted += 1;
+                let kind = self.gate.count_submitted(body.len() + self.identity_bytes);
                 let at = waiting.body.end;
                 self.gate.waiting.push_front(Waiting {
                     op: waiting.op,
                     xid: waiting.xid,
                     arrived: waiting.arrived,
-                    kind: Kind::Submitted,
+                    kind,
                     body: at..at,
                 });
                 let (xid, arrived) = (waiting.xid, waiting.arrived);
@@ -232,17 +302,17 @@ impl Connection {
                 let origin = Origin { connection, session, xid, ids, arrived };
                 desk.submissions.write(origin, waiting.op, body);
             }
-            Kind::Submitted => {}
+            Kind::Submitted { .. } => {}
         }
     }
 }
 
-/// How much a read counts towards [`READS_AHEAD_MAX`]. One multiRead can return as much data as
-/// many reads.
-fn weight(op: OpCode) -> usize {
-    if op == OpCode::MultiRead { READS_AHEAD_MAX + 1 } else { 1 }
-}
-
+/// A read weighs 1, and 1 more for each this many bytes of its reply.
+const BYTES_PER_WEIGHT: usize = 16 << 10;
+/// The assumed size of a child's name in a reply.
+const NAME_SIZE_EXPECTED: usize = 32;
+/// The number of waiting requests for which an idle connection keeps capacity.
+const WAITING_KEPT: usize = 256;
 /// The maximum number of waiting requests per connection.
 const WAITING_MAX: usize = 2048;
 /// When the bodies of waiting requests reach this size, the server stops reading from the
@@ -250,7 +320,7 @@ const WAITING_MAX: usize = 2048;
 const BODIES_MAX_BYTES: usize = 4 << 20;
 /// The buffer capacity that an idle connection keeps for bodies.
 const BODIES_KEPT_BYTES: usize = 4096;
-/// A write is submitted ahead of at most this many waiting reads. The limit bounds memory: those
+/// A write is submitted ahead of waiting reads of at most this weight. That bounds memory: those
 /// reads must run before the write is applied, so their replies are buffered even if the client is
 /// not reading its socket.
 const READS_AHEAD_MAX: usize = 64;

@@ -40,6 +40,9 @@ impl Connection {
             Ok(Answer::Challenge(challenge)) => self.answer_token(xid, Some(&challenge)),
             Ok(Answer::Accepted(accepted)) => {
                 self.identify(desk.config, Id::new("sasl", accepted.user));
+                if self.is_closed() {
+                    return;
+                }
                 // Kerberos has no final token, and the Java client expects null.
                 let last = Some(&accepted.token[..]).filter(|token| !token.is_empty());
                 self.answer_token(xid, last);

@@ -14,13 +14,16 @@
 
 mod gate;
 mod handshake;
+pub(crate) mod limits;
 mod logins;
 mod multi_read;
 mod read_level;
 mod reads;
 mod requests;
+mod set_watches;
 mod stats;
 
+pub use limits::{ConnectionLimits, Limit, TURN_WORK};
 pub use stats::{Latency, Stats, Tally};
 
 use crate::{Config, Ids, Submissions, Watches};
@@ -106,6 +109,14 @@ pub struct Connection {
     session: SessionId,
     timeout: Duration,
     ids: Ids,
+    /// The encoded size of `ids`.
+    identity_bytes: usize,
+    limits: ConnectionLimits,
+    /// The limits of the refusals that the host has not taken yet.
+    exceeded: Vec<Limit>,
+    aborted: Option<Limit>,
+    /// The work that the host has not taken yet.
+    work: u64,
     /// The state of SASL authentication.
     login: LoginState,
     /// The read level that the session has requested, if any.
@@ -131,13 +142,19 @@ impl Connection {
     /// A connection that was just accepted.
     #[must_use]
     pub fn new(id: ConnectionId, remote: SocketAddr, now: Time, config: &Config) -> Connection {
+        let ids = config.auth.initial_ids(remote.ip());
         Connection {
             id,
             remote,
             phase: Phase::Fresh,
             session: SessionId::NONE,
             timeout: Duration::ZERO,
-            ids: Arc::new(config.auth.initial_ids(remote.ip())),
+            identity_bytes: limits::encoded_size(&ids),
+            ids: Arc::new(ids),
+            limits: ConnectionLimits::default(),
+            exceeded: Vec::new(),
+            aborted: None,
+            work: 0,
             login: LoginState::default(),
             read_level: ReadLevel::Unsaid,
             reads_linearizably: ReadLevel::Unsaid.is_linearizable(config),
@@ -164,9 +181,13 @@ impl Connection {
 
     /// Adds an identity that the client has proved to the host. For a TLS certificate, for example,
     /// the scheme is `x509` and the id is the subject in Java's format (RFC 2253). The identity
-    /// applies to all later requests.
+    /// applies to all later requests. If it exceeds a limit, the connection is aborted.
     pub fn identify(&mut self, config: &Config, id: Id) {
-        config.auth.identify(id, Arc::make_mut(&mut self.ids));
+        let mut ids = Vec::clone(&self.ids);
+        config.auth.identify(id, &mut ids);
+        if let Err(limit) = self.replace_ids(ids) {
+            self.abort(limit);
+        }
     }
 
     /// The session; [`SessionId::NONE`] while there is none.
@@ -218,13 +239,26 @@ impl Connection {
     }
 
     /// Whether [`Connection::receive`] may be called with another frame. False while the session is
-    /// being opened, while too many requests are waiting, or while the client is not reading its
-    /// replies.
+    /// being opened, while too many requests are waiting, while the client is not reading its
+    /// replies, or while reads wait for [`Connection::resume`].
     #[must_use]
     pub fn wants_more(&self) -> bool {
         matches!(self.phase, Phase::Fresh | Phase::Open)
             && !self.gate.is_full()
+            && self.gate.in_flight_bytes <= self.limits.in_flight_bytes
             && self.outbox.len() < OUTBOX_PAUSE_BYTES
+    }
+
+    /// Whether [`Connection::resume`] would run a paused read.
+    #[must_use]
+    pub fn can_resume(&self) -> bool {
+        self.gate.is_paused && self.outbox.len() < OUTBOX_PAUSE_BYTES
+    }
+
+    /// Whether a write would be submitted at once, instead of waiting for earlier reads.
+    #[must_use]
+    pub fn submits_at_once(&self) -> bool {
+        self.gate.is_open_for_writes()
     }
 
     /// The number of requests that have no reply yet.
@@ -283,8 +317,8 @@ impl Connection {
         }
     }
 
-    /// Runs the reads that were paused because the client was not reading its replies. The driver
-    /// calls this after it has sent the output.
+    /// Runs the reads that were paused because the client was not reading its replies, or because
+    /// they had used up a turn. The driver calls this after it has sent the output.
     pub fn resume(&mut self, desk: &mut Desk<'_>) {
         self.drain_gate(desk);
     }
@@ -322,10 +356,8 @@ impl Connection {
     ) {
         if self.is_open() && config.auth.permits(acl, &self.ids, perms::READ) {
             self.event(zxid.0, event, path);
-            if self.outbox.len() > OUTBOX_MAX_BYTES {
-                // The client is not reading: free its memory for the other clients.
-                self.outbox.clear();
-                self.close();
+            if self.outbox.len() > self.limits.output_bytes {
+                self.abort(Limit::Output);
             }
         }
     }
@@ -414,8 +446,7 @@ impl Reply {
 /// Backpressure limit: when this many bytes of replies are waiting to be sent, no more requests are
 /// read. This amount is enough to fill any socket buffer several times.
 pub const OUTBOX_PAUSE_BYTES: usize = 1 << 20;
-/// When more than this many bytes of replies and events are waiting to be sent, the connection is
-/// closed, because its client is not reading.
+/// The default of [`ConnectionLimits::output_bytes`].
 pub const OUTBOX_MAX_BYTES: usize = 64 << 20;
 const FRAME_LENGTH_SIZE: usize = 4;
 /// Enough for most replies with their length prefix, so that the first reply needs no repeated

@@ -1,11 +1,12 @@
 //! multiRead: several reads in one request, each with its own result.
 
-use super::reads::Asker;
+use super::reads::{Asker, Outcome};
 use super::{Connection, Desk, Reply};
 use crate::prepare::SubRequest;
 use base::Zxid;
 use jute::{Encode, Error, Reader, put_int};
 use std::borrow::Cow;
+use tree::Tree;
 use wire::{ErrorCode, MULTI_END, MultiHeader, MultiIter, OpCode};
 
 /// The decoded operations of a multiRead.
@@ -40,10 +41,7 @@ impl Connection {
                 let whole = reads.iter().all(|(_, path)| path.is_some());
                 let err = if whole { ErrorCode::Ok } else { malformed };
                 self.reply(Reply::new(xid, zxid, err.number()), |out| {
-                    for (op, path) in &reads {
-                        let Some(path) = path else { break };
-                        put_result(*op, path, asker, desk, out);
-                    }
+                    put_results(&reads, asker, desk, out)?;
                     MULTI_END.encode(out);
                     Ok(())
                 });
@@ -52,13 +50,53 @@ impl Connection {
     }
 }
 
-fn put_result(op: OpCode, path: &str, asker: &Asker<'_>, desk: &mut Desk<'_>, out: &mut Vec<u8>) {
+/// Appends the results, and stops as soon as they are known to exceed the limit for a reply.
+fn put_results(
+    reads: &[(OpCode, Option<Cow<'_, str>>)],
+    asker: &Asker<'_>,
+    desk: &mut Desk<'_>,
+    out: &mut Vec<u8>,
+) -> Outcome {
+    let (start, mut is_measured) = (out.len(), false);
+    for (at, (op, path)) in reads.iter().enumerate() {
+        let Some(path) = path else { break };
+        put_result(*op, path, asker.reply_bytes_max - (out.len() - start), asker, desk, out);
+        let size = out.len() - start;
+        let mut expected = size;
+        if size > MEASURED_FROM_BYTES && !std::mem::replace(&mut is_measured, true) {
+            expected = expected.saturating_add(data_size(&reads[at + 1..], desk.tree));
+        }
+        // ACL checks take time without adding to the reply, so their work has the same limit.
+        let is_too_costly = asker.extra_work.get() > asker.reply_bytes_max.max(WORK_ALLOWED);
+        if expected > asker.reply_bytes_max || is_too_costly || asker.exceeded.get().is_some() {
+            return Err(asker.too_large(size));
+        }
+    }
+    Ok(())
+}
+
+/// The size of the data that these reads return from znodes that everyone may read.
+fn data_size(reads: &[(OpCode, Option<Cow<'_, str>>)], tree: &Tree) -> usize {
+    let reads = reads.iter().filter(|(op, _)| *op == OpCode::GetData);
+    let nodes = reads.filter_map(|(_, path)| tree.find(path.as_deref()?));
+    let data = nodes.filter(|node| tree.is_open(*node)).filter_map(|node| tree.data(node));
+    data.map(<[u8]>::len).fold(0, usize::saturating_add)
+}
+
+fn put_result(
+    op: OpCode,
+    path: &str,
+    size_max: usize,
+    asker: &Asker<'_>,
+    desk: &mut Desk<'_>,
+    out: &mut Vec<u8>,
+) {
     let start = out.len();
     MultiHeader { op: op.number(), done: false, err: 0 }.encode(out);
     let outcome = if op == OpCode::GetData {
         asker.put_data(path, desk, out)
     } else {
-        asker.put_children(path, desk, out).map(drop)
+        asker.put_children(path, size_max, desk, out).map(drop)
     };
     if let Err(code) = outcome {
         out.truncate(start);
@@ -93,3 +131,8 @@ fn decode(request: Reader<'_>) -> Result<MultiReadOps<'_>, Error> {
         (false, _) => Ok(MultiReadOps::Reads(reads)),
     }
 }
+
+/// When the results reach this size, the remaining reads are measured before their data is copied.
+const MEASURED_FROM_BYTES: usize = 256 << 10;
+/// The work that a multiRead may take however low the limit for a reply is.
+const WORK_ALLOWED: usize = 16 << 20;

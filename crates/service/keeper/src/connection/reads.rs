@@ -1,14 +1,15 @@
 //! Read requests. They run directly in the connection, against the current tree.
 
-use super::{Connection, Desk, Reply};
+use super::{Connection, ConnectionLimits, Desk, Limit, Reply};
 use crate::namespaces;
 use crate::submission::Ids;
 use base::{ConnectionId, SessionId, Time};
 use jute::{Decode, Encode, Reader, put_buffer, put_int, put_string};
+use std::cell::Cell;
 use tree::NodeIndex;
 use wire::{
-    Acl, AddWatchMode, AddWatchRequest, CheckWatchesRequest, ErrorCode, EventType, Excerpt, OpCode,
-    Page, PathRequest, PathWatchRequest, SetWatchesRequest, Strings, WatcherType, perms, xid,
+    Acl, AddWatchMode, AddWatchRequest, CheckWatchesRequest, ErrorCode, Excerpt, OpCode, Page,
+    PathRequest, PathWatchRequest, WatcherType, perms, xid,
 };
 
 /// The client of a read: the connection that gets the reply and the watch, the session, and the
@@ -17,9 +18,15 @@ pub(super) struct Asker<'a> {
     pub(super) connection: ConnectionId,
     pub(super) session: SessionId,
     pub(super) ids: &'a Ids,
+    watch_bytes_max: usize,
+    pub(super) reply_bytes_max: usize,
+    /// The work that the sizes of the request and the reply do not reflect.
+    pub(super) extra_work: Cell<usize>,
+    /// The limit because of which the read was refused.
+    pub(super) exceeded: Cell<Option<Limit>>,
 }
 
-type Outcome = Result<(), ErrorCode>;
+pub(super) type Outcome = Result<(), ErrorCode>;
 
 impl Connection {
     /// Serves one read and appends its reply.
@@ -34,62 +41,37 @@ impl Connection {
     ) {
         let zxid = desk.tree.last_zxid();
         let request = Reader::with_length_max(body, desk.config.field_size_max);
-        let asker = Asker { connection: self.id, session: self.session, ids };
+        let ConnectionLimits { watch_bytes, reply_bytes, .. } = self.limits;
+        let asker = Asker {
+            connection: self.id,
+            session: self.session,
+            ids,
+            watch_bytes_max: watch_bytes,
+            reply_bytes_max: reply_bytes,
+            extra_work: Cell::new(READ_WORK + body.len()),
+            exceeded: Cell::new(None),
+        };
+        let start = self.outbox.len();
         let xid = if op == OpCode::Ping { xid::PING } else { xid };
         if matches!(op, OpCode::SetWatches | OpCode::SetWatches2) {
-            let outcome = self.set_watches(op, request, desk);
+            let outcome = self.set_watches(op, request, &asker, desk);
+            if let Some(limit) = asker.exceeded.get() {
+                // Clients ignore the result, and would rely on watches that they do not have.
+                return self.abort(limit);
+            }
             self.reply(Reply::new(xid, zxid, 0), |_| outcome);
         } else if op == OpCode::MultiRead {
             self.multi_read(xid, zxid, request, &asker, desk);
         } else {
             self.reply(Reply::new(xid, zxid, 0), |out| asker.run(op, request, desk, out));
         }
+        self.work += (asker.extra_work.get() + (self.outbox.len() - start) / 2) as u64;
+        if let Some(limit) = asker.exceeded.get() {
+            self.note_exceeded(limit);
+        }
         let latency = desk.now.since(arrived);
         self.tally.served(latency);
         self.stats.served(op, xid, zxid, latency, desk.now);
-    }
-
-    /// Restores watches after a reconnect, and sends the events that the client missed.
-    fn set_watches(&mut self, op: OpCode, mut request: Reader<'_>, desk: &mut Desk<'_>) -> Outcome {
-        let request = if op == OpCode::SetWatches2 {
-            SetWatchesRequest::decode2(&mut request)
-        } else {
-            SetWatchesRequest::decode(&mut request)
-        }
-        .map_err(|_| ErrorCode::MarshallingError)?;
-        let seen = request.relative_zxid;
-        let (id, tree) = (self.id, desk.tree);
-        for path in listed(request.data)?.iter() {
-            match tree.find(&path) {
-                None => self.event(REPLAYED, EventType::NodeDeleted, &path),
-                Some(node) if tree.stat(node).mzxid > seen => {
-                    self.event(REPLAYED, EventType::NodeDataChanged, &path);
-                }
-                Some(_) => desk.watches.watches().watch_data(id, &path),
-            }
-        }
-        for path in listed(request.exist)?.iter() {
-            match tree.find(&path) {
-                Some(_) => self.event(REPLAYED, EventType::NodeCreated, &path),
-                None => desk.watches.watches().watch_data(id, &path),
-            }
-        }
-        for path in listed(request.child)?.iter() {
-            match tree.find(&path) {
-                None => self.event(REPLAYED, EventType::NodeDeleted, &path),
-                Some(node) if tree.stat(node).pzxid > seen => {
-                    self.event(REPLAYED, EventType::NodeChildrenChanged, &path);
-                }
-                Some(_) => desk.watches.watches().watch_children(id, &path),
-            }
-        }
-        for path in listed(request.persistent)?.iter() {
-            desk.watches.watches().add(id, &path, AddWatchMode::Persistent);
-        }
-        for path in listed(request.persistent_recursive)?.iter() {
-            desk.watches.watches().add(id, &path, AddWatchMode::PersistentRecursive);
-        }
-        Ok(())
     }
 }
 
@@ -149,11 +131,51 @@ impl Asker<'_> {
     }
 
     fn may(&self, desk: &Desk<'_>, node: NodeIndex, perms: i32) -> Outcome {
-        if desk.config.auth.permits(desk.tree.acl(node), self.ids, perms) {
-            Ok(())
-        } else {
-            Err(ErrorCode::NoAuth)
+        let acl = desk.tree.acl(node);
+        self.charge((acl.map_or(0, <[Acl]>::len) + self.ids.len()) * ACL_WORK);
+        if desk.config.auth.permits(acl, self.ids, perms) { Ok(()) } else { Err(ErrorCode::NoAuth) }
+    }
+
+    pub(super) fn charge(&self, work: usize) {
+        self.extra_work.set(self.extra_work.get() + work);
+    }
+
+    /// Sets a watch, unless the connection's watches would exceed their limit.
+    #[inline]
+    pub(super) fn watch(&self, path: &str, of: WatcherType, desk: &mut Desk<'_>) -> Outcome {
+        let watches = desk.watches.watches();
+        self.charge(WATCH_WORK);
+        if !watches.has_room(self.connection, path, of, self.watch_bytes_max) {
+            self.exceeded.set(Some(Limit::Watches));
+            return Err(ErrorCode::QuotaExceeded);
         }
+        match of {
+            WatcherType::Data | WatcherType::Any => watches.watch_data(self.connection, path),
+            WatcherType::Children => watches.watch_children(self.connection, path),
+            WatcherType::Persistent => watches.add(self.connection, path, AddWatchMode::Persistent),
+            WatcherType::PersistentRecursive => {
+                watches.add(self.connection, path, AddWatchMode::PersistentRecursive);
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses a reply that is too large, of which `built` bytes were already encoded.
+    #[cold]
+    pub(super) fn too_large(&self, built: usize) -> ErrorCode {
+        self.charge(built);
+        self.exceeded.set(Some(Limit::Reply));
+        ErrorCode::MarshallingError
+    }
+
+    fn put_names<S: AsRef<str>>(&self, names: &[S], out: &mut Vec<u8>) -> Outcome {
+        let size: usize = names.iter().map(|name| LENGTH_SIZE + name.as_ref().len()).sum();
+        if size > self.reply_bytes_max {
+            return Err(self.too_large(names.len() * size_of::<S>()));
+        }
+        put_int(out, count(names.len()));
+        names.iter().for_each(|name| put_string(out, name.as_ref()));
+        Ok(())
     }
 
     fn exists(&self, request: Reader<'_>, desk: &mut Desk<'_>, out: &mut Vec<u8>) -> Outcome {
@@ -166,7 +188,7 @@ impl Asker<'_> {
             self.may(desk, node, perms::READ)?;
         }
         if watch {
-            desk.watches.watches().watch_data(self.connection, &path);
+            self.watch(&path, WatcherType::Data, desk)?;
         }
         desk.tree.stat(node.ok_or(ErrorCode::NoNode)?).encode(out);
         namespaces::read(desk.watches.metrics(), &path, 0);
@@ -175,9 +197,11 @@ impl Asker<'_> {
 
     fn get_data(&self, request: Reader<'_>, desk: &mut Desk<'_>, out: &mut Vec<u8>) -> Outcome {
         let PathWatchRequest { path, watch } = decode(request)?;
+        let start = out.len();
         self.put_data(&path, desk, out)?;
         if watch {
-            desk.watches.watches().watch_data(self.connection, &path);
+            self.watch(&path, WatcherType::Data, desk)
+                .inspect_err(|_| self.charge(out.len() - start))?;
         }
         Ok(())
     }
@@ -186,6 +210,8 @@ impl Asker<'_> {
     pub(super) fn put_data(&self, path: &str, desk: &mut Desk<'_>, out: &mut Vec<u8>) -> Outcome {
         let node = self.readable(path, desk)?;
         let data = desk.tree.data(node);
+        // Otherwise the stat would double the buffer after large data.
+        out.reserve(LENGTH_SIZE + data.map_or(0, <[u8]>::len) + size_of::<wire::Stat>());
         put_buffer(out, data);
         desk.tree.stat(node).encode(out);
         namespaces::read(desk.watches.metrics(), path, data.map_or(0, |data| data.len()));
@@ -201,16 +227,18 @@ impl Asker<'_> {
     ) -> Result<NodeIndex, ErrorCode> {
         let PathWatchRequest { path, watch } =
             PathWatchRequest::decode(&mut request).map_err(|_| ErrorCode::MarshallingError)?;
+        let start = out.len();
         let listed = match Excerpt::parse(request.rest()).filter(|_| allows_excerpt) {
             Some(excerpt) => self.put_excerpt(&path, excerpt, desk, out),
-            None => self.put_children(&path, desk, out),
+            None => self.put_children(&path, self.reply_bytes_max, desk, out),
         };
         let node = match listed {
             Err(ErrorCode::NoNode) if !watch => return self.put_page(&path, desk, out),
             other => other?,
         };
         if watch {
-            desk.watches.watches().watch_children(self.connection, &path);
+            self.watch(&path, WatcherType::Children, desk)
+                .inspect_err(|_| self.charge(out.len() - start))?;
         }
         Ok(node)
     }
@@ -224,7 +252,7 @@ impl Asker<'_> {
     ) -> Result<NodeIndex, ErrorCode> {
         let node = self.readable(path, desk)?;
         let (names, omitted) = desk.tree.excerpt(node, excerpt);
-        put_names(out, &names);
+        self.put_names(&names, out)?;
         put_int(out, count(omitted));
         namespaces::read(desk.watches.metrics(), path, names.iter().map(|name| name.len()).sum());
         Ok(node)
@@ -241,20 +269,23 @@ impl Asker<'_> {
         let Page { parent, count: wanted, after } = Page::parse(path).ok_or(ErrorCode::NoNode)?;
         let node = self.readable(parent, desk)?;
         let names = desk.tree.children_after(node, after).ok_or(ErrorCode::BadArguments)?;
-        put_names(out, &Vec::from_iter(names.take(wanted)));
+        self.put_names(&Vec::from_iter(names.take(wanted)), out)?;
         Ok(node)
     }
 
-    /// Appends a getChildren result.
+    /// Appends a getChildren result of at most `size_max` bytes.
     pub(super) fn put_children(
         &self,
         path: &str,
+        size_max: usize,
         desk: &mut Desk<'_>,
         out: &mut Vec<u8>,
     ) -> Result<NodeIndex, ErrorCode> {
         let node = self.readable(path, desk)?;
         let start = out.len();
-        desk.tree.put_children(node, out);
+        if !desk.tree.put_children_within(node, size_max, out) {
+            return Err(self.too_large(out.len() - start));
+        }
         let lengths = LENGTH_SIZE * (1 + desk.tree.num_children(node));
         namespaces::read(desk.watches.metrics(), path, out.len() - start - lengths);
         Ok(node)
@@ -293,17 +324,10 @@ impl Asker<'_> {
     fn get_ephemerals(&self, request: Reader<'_>, desk: &Desk<'_>, out: &mut Vec<u8>) -> Outcome {
         let PathRequest { path } = decode(request)?;
         let prefix = path.as_deref().filter(|path| !names_all(path)).unwrap_or_default();
-        let at = out.len();
-        put_int(out, 0);
-        let mut found = 0;
-        for path in desk.tree.ephemerals(self.session) {
-            if path.starts_with(prefix) {
-                put_string(out, &path);
-                found += 1;
-            }
-        }
-        out[at..at + 4].copy_from_slice(&count(found).to_be_bytes());
-        Ok(())
+        let all = desk.tree.ephemeral_usage(self.session);
+        self.charge(all.count * EPHEMERAL_WORK + all.bytes);
+        let paths = desk.tree.ephemerals(self.session).filter(|path| path.starts_with(prefix));
+        self.put_names(&Vec::from_iter(paths), out)
     }
 
     /// Answers ZooKeeper's `sync` request with its path. A standalone server already has every
@@ -335,7 +359,11 @@ impl Asker<'_> {
     fn add_watch(&self, request: Reader<'_>, desk: &mut Desk<'_>, out: &mut Vec<u8>) -> Outcome {
         let AddWatchRequest { path, mode } = decode(request)?;
         let mode = AddWatchMode::from_number(mode).ok_or(ErrorCode::MarshallingError)?;
-        desk.watches.watches().add(self.connection, &path, mode);
+        let of = match mode {
+            AddWatchMode::Persistent => WatcherType::Persistent,
+            AddWatchMode::PersistentRecursive => WatcherType::PersistentRecursive,
+        };
+        self.watch(&path, of, desk)?;
         put_int(out, 0);
         Ok(())
     }
@@ -348,11 +376,6 @@ impl Asker<'_> {
         }
         Ok(())
     }
-}
-
-fn put_names(out: &mut Vec<u8>, names: &[&str]) {
-    put_int(out, count(names.len()));
-    names.iter().for_each(|name| put_string(out, name));
 }
 
 fn decode<'a, T: Decode<'a>>(mut request: Reader<'a>) -> Result<T, ErrorCode> {
@@ -371,16 +394,17 @@ fn names_all(prefix: &str) -> bool {
     prefix.chars().all(char::is_whitespace) || prefix.trim_matches(|c| c <= ' ') == "/"
 }
 
-fn listed(paths: Strings<'_>) -> Result<Strings<'_>, ErrorCode> {
-    if paths.is_null() { Err(ErrorCode::MarshallingError) } else { Ok(paths) }
-}
-
 fn count(n: usize) -> i32 {
     i32::try_from(n).unwrap_or(i32::MAX)
 }
 
 /// The size in bytes of an encoded count or length.
 const LENGTH_SIZE: usize = 4;
-/// The zxid in replayed watch events, which report changes that a client missed while it was
-/// disconnected.
-const REPLAYED: i64 = -1;
+/// The work of any read, besides the bytes of its request and reply.
+const READ_WORK: usize = 128;
+/// The work of comparing one ACL entry or identity.
+const ACL_WORK: usize = 32;
+/// The work of building and sorting the path of an ephemeral znode, besides its bytes.
+const EPHEMERAL_WORK: usize = 512;
+/// The work of setting a watch, besides the bytes of its path.
+pub(super) const WATCH_WORK: usize = 256;

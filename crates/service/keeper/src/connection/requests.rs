@@ -6,7 +6,7 @@ use auth::Unproved;
 use base::Zxid;
 use jute::{Decode, Reader};
 use std::sync::Arc;
-use wire::{AuthPacket, ErrorCode, OpCode, RequestHeader};
+use wire::{AuthPacket, ErrorCode, Id, OpCode, RequestHeader};
 
 /// How an operation is handled.
 enum Route {
@@ -65,6 +65,14 @@ fn route(op: OpCode, alone: bool) -> Route {
 }
 
 impl Connection {
+    /// Whether [`Connection::receive`] would treat this frame as a write.
+    #[must_use]
+    pub fn is_write(&self, frame: &[u8]) -> bool {
+        let header = RequestHeader::decode(&mut Reader::new(frame)).ok();
+        let op = header.and_then(|header| OpCode::from_number(header.op));
+        self.is_open() && op.is_some_and(|op| matches!(route(op, false), Route::Write))
+    }
+
     pub(super) fn request(&mut self, frame: &[u8], desk: &mut Desk<'_>) {
         let mut reader = Reader::with_length_max(frame, desk.config.field_size_max);
         let Ok(header) = RequestHeader::decode(&mut reader) else { return self.close() };
@@ -96,7 +104,7 @@ impl Connection {
             let ids = Arc::clone(&self.ids);
             self.read(op, xid, body, &ids, desk.now, desk);
         } else {
-            self.keep_read(op, xid, body, desk.now);
+            self.keep_read(op, xid, body, desk);
         }
     }
 
@@ -114,14 +122,14 @@ impl Connection {
         if packet.scheme.as_deref() == Some(READS_SCHEME) {
             return self.choose_reads(xid, packet.auth.unwrap_or_default(), desk);
         }
-        let mut ids = Vec::clone(&self.ids);
+        self.work += (self.identity_bytes + packet.auth.map_or(0, <[u8]>::len)) as u64 * AUTH_WORK;
+        // Of the present identities, only a certificate's affects the result.
+        let certificate = self.ids.iter().find(|id| id.scheme == "x509");
+        let mut ids = Vec::from_iter(certificate.cloned());
         let scheme = packet.scheme.as_deref().unwrap_or_default();
         let proved = desk.config.auth.authenticate(scheme, packet.auth, self.remote.ip(), &mut ids);
         match proved {
-            Ok(()) => {
-                self.ids = Arc::new(ids);
-                self.reply(Reply::new(xid, Zxid::ZERO, 0), |_| Ok(()));
-            }
+            Ok(()) => self.add_ids(xid, ids),
             Err(Unproved::AuthFailed) => {
                 self.tally.auth_failures += 1;
                 self.login.refusal =
@@ -132,9 +140,26 @@ impl Connection {
         }
     }
 
+    /// Adds the identities that an auth packet has proved, and replies to the packet.
+    fn add_ids(&mut self, xid: i32, mut proved: Vec<Id>) {
+        proved.retain(|id| !self.ids.contains(id));
+        if !proved.is_empty()
+            && let Err(limit) = self.replace_ids([&self.ids[..], &proved].concat())
+        {
+            self.note_exceeded(limit);
+            self.tally.auth_failures += 1;
+            self.login.refusal = Some("the connection has too many identities".to_owned());
+            return self.refuse(xid, Zxid::ZERO, ErrorCode::AuthFailed.number());
+        }
+        self.reply(Reply::new(xid, Zxid::ZERO, 0), |_| Ok(()));
+    }
+
     /// Replies with an error and closes the connection.
     pub(super) fn refuse(&mut self, xid: i32, zxid: Zxid, err: i32) {
         self.reply(Reply { xid, zxid, err, then: Then::Close }, |_| Ok(()));
         self.close();
     }
 }
+
+/// The work of an auth packet per byte of its credentials and of the present identities.
+const AUTH_WORK: u64 = 4;

@@ -28,7 +28,7 @@ pub(super) struct Fixture {
     pub(super) outgoing: Outgoing,
     /// The membership that the engine reports.
     pub(super) members: Option<crate::Members>,
-    connections: Vec<Connection>,
+    pub(super) connections: Vec<Connection>,
     inbox: Submissions,
     /// Proposals that are not delivered yet.
     pub(super) order: VecDeque<Proposal>,
@@ -184,6 +184,14 @@ impl Fixture {
             };
             connection.receive(&frame, &mut desk);
         }
+        self.prepare();
+    }
+
+    /// Runs paused reads, as the host does after it has sent the output.
+    pub(super) fn resume(&mut self, slot: usize) {
+        let Fixture { config, tree, watches, inbox, now, .. } = self;
+        let mut desk = Desk { now: *now, config, tree, watches, submissions: inbox };
+        self.connections[slot].resume(&mut desk);
         self.prepare();
     }
 

@@ -5,6 +5,7 @@
 
 use super::{Manager, Watches};
 use base::ConnectionId;
+use wire::WatcherType;
 
 /// A number of watches and their memory.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -32,6 +33,24 @@ impl Watches {
             usage.bytes += watched.path_bytes + watched.paths.len() * (PATH_BYTES + WATCH_BYTES);
         }
         usage
+    }
+
+    /// Whether a connection that may use `bytes_max` can set this watch. Setting a watch again
+    /// needs no memory, and is always possible.
+    #[inline]
+    pub(crate) fn has_room(
+        &self,
+        connection: ConnectionId,
+        path: &str,
+        of: WatcherType,
+        bytes_max: usize,
+    ) -> bool {
+        let managers = if of == WatcherType::Persistent { 2 } else { 1 };
+        let needed = managers * (path.len() + PATH_BYTES + WATCH_BYTES);
+        // No connection uses more than the sum, which is cheaper to compute.
+        self.total_usage().bytes + needed <= bytes_max
+            || self.usage(connection).bytes + needed <= bytes_max
+            || self.contains(connection, path, of)
     }
 
     /// The watches of all connections. Takes constant time.

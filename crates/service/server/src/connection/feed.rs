@@ -1,13 +1,15 @@
 //! Splits received bytes into frames and feeds them to the connection's core, one batch per
 //! acquisition of the tree lock.
 
+use super::idle::PENALTY;
+use super::resources::Requested;
 use super::{ConnectionTask, Turn};
 use crate::counters::Counters;
 use crate::hub::Hub;
 use crate::service::Service;
 use crate::sync::lock;
 use crate::top::Pacing;
-use base::{SessionId, Zxid};
+use base::{SessionId, Time, Zxid};
 use four_letter_words::{TELNET_INTERRUPT, Word};
 use keeper::{Connection, Desk, Frame, Frames, Submissions, WatchSource, Watches};
 use metrics::Metrics;
@@ -25,6 +27,9 @@ enum BatchEnd {
     Incomplete(usize),
     /// The connection accepts no more frames for now, or the batch is full.
     Paused,
+    /// The next frame is a large write, and waits until the server has fewer writes in flight, or until the
+    /// connection's earlier requests are answered.
+    Delayed { has_requests: bool },
     /// A four-letter word with its argument.
     Word(Word, Vec<u8>),
     /// The bytes are not ZooKeeper's protocol, or exceed a limit.
@@ -37,7 +42,7 @@ impl ConnectionTask {
     pub(super) fn feed(&mut self, fresh: &[u8]) -> Turn {
         let mut input = std::mem::take(&mut self.input);
         let bytes = if input.is_empty() { fresh } else { &input };
-        let (consumed, cut) = SUBMISSIONS.with_borrow_mut(|to| {
+        let (consumed, cut, work) = SUBMISSIONS.with_borrow_mut(|to| {
             to.clear(); // a panic may have left submissions behind
             self.cut(bytes, to)
         });
@@ -45,22 +50,45 @@ impl ConnectionTask {
             self.input = fresh[consumed..].to_vec();
         } else if consumed < input.len() {
             input.drain(..consumed);
+            if consumed > input.len() {
+                input.shrink_to_fit();
+            }
             self.input = input;
+        }
+        if consumed > 0 {
+            self.unreserve();
+            self.has_progressed |= self.outgoing.size() == 0;
         }
         (self.needed, self.has_backlog) = (0, false);
         match cut {
             BatchEnd::Incomplete(needed) => self.needed = needed,
             BatchEnd::Paused => self.has_backlog = !self.input.is_empty(),
+            BatchEnd::Delayed { has_requests } => {
+                (self.has_backlog, self.rests_for_replies) = (true, has_requests);
+                self.delay_input();
+            }
             BatchEnd::Word(word, argument) => self.answer(word, argument),
             BatchEnd::Refused => return Turn::End,
         }
+        self.worked(work);
         Turn::Again
     }
 
-    fn cut(&mut self, bytes: &[u8], submissions: &mut Submissions) -> (usize, BatchEnd) {
+    /// Runs one batch. Returns the number of bytes consumed, why the batch ended, and its work.
+    fn cut(&mut self, bytes: &[u8], submissions: &mut Submissions) -> (usize, BatchEnd, u64) {
         // Borrowed, not cloned: a clone would modify a reference count that all workers share, and
         // its cache line would bounce between their cores.
-        let ConnectionTask { service, worker, entry, frames, remote, large, penalty, .. } = self;
+        let ConnectionTask {
+            service,
+            worker,
+            entry,
+            frames,
+            remote,
+            large,
+            penalty,
+            requested,
+            ..
+        } = self;
         let tree = service.hub.tree();
         let mut state = entry.lock();
         let counters = lock(&worker.counters);
@@ -74,11 +102,14 @@ impl ConnectionTask {
         };
         state.connection.resume(&mut desk);
         let pacing = (service.rate_limits.version() != 0).then_some(&mut self.pacing);
-        let mut cutter = FrameSplitter { service, frames, remote: *remote, large, pacing };
+        let (remote, in_flight) = (*remote, service.inbox.in_flight_bytes());
+        limit_in_flight(&mut state.connection, &service.hub, in_flight);
+        let mut cutter =
+            FrameSplitter { service, frames, remote, large, requested, in_flight, pacing };
         let (consumed, cut) = cutter.cut_frames(bytes, &mut state.connection, &mut desk);
         let is_measuring = service.accounting.is_measuring(desk.now);
         let LazyWatches { guard, mut counters, .. } = watches;
-        drop(guard);
+        let watch_bytes = guard.map_or(0, |watches| watches.total_usage().bytes);
         let tally = state.connection.take_tally();
         counters.connection_did(&tally);
         counters.metrics.counters.bytes_received_count += consumed as u64;
@@ -90,15 +121,29 @@ impl ConnectionTask {
         }
         if let Some(reason) = state.connection.take_refusal() {
             tracing::warn!(%remote, reason, "a client failed to authenticate");
-            penalty.begin();
+            penalty.begin(PENALTY);
         }
         // Submit while the connection is still locked, so that its requests stay in order.
         if !submissions.is_empty() {
             service.inbox.submit(submissions);
             worker.kick.notify_one();
         }
-        (consumed, cut)
+        let work = state.connection.take_work();
+        drop((state, tree));
+        if watch_bytes > service.hub.limits.watch_bytes {
+            service.hub.limit_watches();
+        }
+        (consumed, cut, work)
     }
+}
+
+/// Sets how many bytes of writes a connection may have in flight, while the server has `total`.
+/// Pipelined writes fill only half of the server's limit. The rest is for clients that have nothing
+/// in flight.
+fn limit_in_flight(connection: &mut Connection, hub: &Hub, total: usize) {
+    let room = (hub.limits.in_flight_bytes / 2).saturating_sub(total);
+    let allowed = if room == 0 { 0 } else { connection.in_flight_bytes() + room };
+    connection.limit_in_flight(allowed.min(hub.limits.connection.in_flight_bytes));
 }
 
 /// The fields of a connection task that frame splitting needs while the other fields are borrowed.
@@ -107,6 +152,9 @@ struct FrameSplitter<'a> {
     frames: &'a mut Frames,
     remote: SocketAddr,
     large: &'a mut u64,
+    requested: &'a mut Requested,
+    /// The size of the server's writes in flight.
+    in_flight: usize,
     /// `None` while the server has no rate limits.
     pacing: Option<&'a mut Pacing>,
 }
@@ -120,7 +168,7 @@ impl FrameSplitter<'_> {
     ) -> (usize, BatchEnd) {
         let mut at = 0;
         for _ in 0..FRAMES_MAX {
-            if !connection.wants_more() {
+            if !connection.wants_more() || connection.is_turn_over() {
                 return (at, BatchEnd::Paused);
             }
             match self.frames.next(&bytes[at..], is_word) {
@@ -130,6 +178,10 @@ impl FrameSplitter<'_> {
                 }
                 Ok(Frame::Payload(range)) => {
                     let frame = &bytes[at + range.start..at + range.end];
+                    if self.must_wait(frame, connection) {
+                        let has_requests = connection.outstanding() > 0;
+                        return (at, BatchEnd::Delayed { has_requests });
+                    }
                     if let Some(pacing) = &mut self.pacing
                         && !pacing.admit(self.service, connection, frame, desk.now)
                     {
@@ -141,6 +193,11 @@ impl FrameSplitter<'_> {
                     connection.receive(frame, desk);
                     at += range.end;
                 }
+                Err(error) if error.length > 0 => {
+                    let limit = ("jute.maxbuffer", desk.config.frame_size_max);
+                    self.service.log_closing(limit, connection.session(), self.remote);
+                    return (at, BatchEnd::Refused);
+                }
                 Err(error) => {
                     tracing::debug!(
                         remote = %self.remote, length = error.length,
@@ -151,6 +208,37 @@ impl FrameSplitter<'_> {
             }
         }
         (at, BatchEnd::Paused)
+    }
+
+    /// Whether a frame must wait because it is a large write. A write that the connection holds
+    /// back is later submitted without regard to the server's limit, so large ones wait here.
+    #[inline]
+    fn must_wait(&self, frame: &[u8], connection: &Connection) -> bool {
+        frame.len() + connection.identity_bytes() > SMALL_MAX_BYTES
+            && connection.is_write(frame)
+            && (self.in_flight >= self.service.hub.limits.in_flight_bytes
+                || !connection.submits_at_once())
+    }
+
+    /// Whether the client's address may have the session that a connect request asks for.
+    fn admit_address(&mut self, frame: &[u8], now: Time) -> bool {
+        let (session, address) = (SessionId(long_at(frame, SESSION_ID_AT)), self.remote.ip());
+        let mut abandoned = lock(&self.service.limits.abandoned);
+        let count = abandoned.count(address, now);
+        if session != SessionId::NONE {
+            if let Some(deadline) = abandoned.resume(address, session) {
+                *self.requested = Requested::Abandoned(session, deadline);
+            }
+            return true;
+        }
+        drop(abandoned);
+        let max = self.service.settings.config.limits.held.abandoned_sessions as usize;
+        if count >= max {
+            self.service.log_closing(("quorate.maxAbandonedSessions", max), session, self.remote);
+            return false;
+        }
+        *self.requested = Requested::NewSession;
+        true
     }
 
     /// Whether the limits admit a frame.
@@ -173,7 +261,12 @@ impl FrameSplitter<'_> {
             let goes_on = !self.is_future(frame, desk.tree.last_zxid()) && admitted;
             let renews = long_at(frame, SESSION_ID_AT) != 0;
             counters.connection_revalidate_count += u64::from(goes_on && renews);
-            return admitted;
+            if !admitted {
+                let tokens = self.service.settings.throttle().tokens as usize;
+                let limit = ("connection_throttle_tokens", tokens);
+                self.service.log_closing(limit, SessionId::NONE, self.remote);
+            }
+            return admitted && (!goes_on || self.admit_address(frame, desk.now));
         }
         match limits.admit_large(frame.len()) {
             Ok(size) => {
@@ -182,10 +275,9 @@ impl FrameSplitter<'_> {
             }
             Err(()) => {
                 counters.large_requests_rejected += 1;
-                tracing::warn!(
-                    remote = %self.remote, size = frame.len(),
-                    "closing a connection: large requests use too much memory"
-                );
+                let max = self.service.settings.config.limits.large_requests_max_bytes as usize;
+                let limit = ("largeRequestMaxBytes", max);
+                self.service.log_closing(limit, connection.session(), self.remote);
                 false
             }
         }
@@ -266,6 +358,8 @@ impl WatchSource for LazyWatches<'_> {
 /// The maximum number of frames per batch. The tree stays locked for the whole batch, and during
 /// that time the member cannot apply the next write.
 const FRAMES_MAX: usize = 128;
+/// A write of at most this size, with its identities, never waits for other connections' writes.
+const SMALL_MAX_BYTES: usize = 4096;
 /// Offset in a connect request, after the protocol version.
 const LAST_ZXID_AT: usize = 4;
 /// Offset in a connect request, after the protocol version, the last zxid and the timeout.

@@ -107,6 +107,8 @@ impl PendingConnection {
         let counters = || lock(&self.service.limits.counters);
         if handshakes.under_way.fetch_add(1, Ordering::Relaxed) >= handshakes.max {
             counters().metrics.counters.tls_handshake_exceeded += 1;
+            let limit = ("netty.server.outstandingHandshake.limit", handshakes.max);
+            self.service.log_closing(limit, base::SessionId::NONE, self.remote);
             return false;
         }
         if self.service.settings.config.tls.drop_early && self.service.mode().is_none() {

@@ -1,5 +1,5 @@
-//! The three timers of a connection: the idle timeout, the retry timer while the server has too
-//! many requests in flight, and the delay before the response to a failed authentication.
+//! The timers of a connection: the idle timeout, the retry timer while the server has too
+//! many requests in flight, and delays, such as the one after a failed authentication.
 
 use super::ConnectionTask;
 use crate::clock::Clock;
@@ -76,18 +76,13 @@ pub(super) struct Stall {
     sleep: Option<Pin<Box<Sleep>>>,
 }
 
-/// Delays a client's output after a failed authentication, so that passwords cannot be guessed at
-/// network speed.
-///
-/// kazoo also depends on this delay. Its `start` method waits for the session, which is established
-/// before authentication. If the rejection arrives before that wait has ended, `start` reports a
-/// timeout instead of the authentication failure.
+/// A delay of a connection's input or output.
 #[derive(Debug, Default)]
-pub(super) struct Penalty(Option<Pin<Box<Sleep>>>);
+pub(super) struct Delay(Option<Pin<Box<Sleep>>>);
 
-impl Penalty {
-    pub(super) fn begin(&mut self) {
-        self.0 = Some(Box::pin(sleep_until(Instant::now() + PENALTY)));
+impl Delay {
+    pub(super) fn begin(&mut self, duration: Duration) {
+        self.0 = Some(Box::pin(sleep_until(Instant::now() + duration)));
     }
 
     /// Ready if no delay is pending.
@@ -100,8 +95,13 @@ impl Penalty {
     }
 }
 
-/// The delay before a client receives the rejection of its authentication.
-const PENALTY: Duration = Duration::from_millis(100);
+/// The delay before a client receives the rejection of its authentication, so that passwords cannot
+/// be guessed at network speed.
+///
+/// kazoo also depends on this delay. Its `start` method waits for the session, which is established
+/// before authentication. If the rejection arrives before that wait has ended, `start` reports a
+/// timeout instead of the authentication failure.
+pub(super) const PENALTY: Duration = Duration::from_millis(100);
 
 /// Whether a connection may be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -18,6 +18,7 @@ mod idle;
 mod read;
 #[cfg(test)]
 mod readers;
+mod resources;
 mod send;
 mod stream;
 mod word;
@@ -26,13 +27,15 @@ pub(crate) use handshake::{Handshakes, begin, detect};
 pub(crate) use stream::Stream;
 
 use crate::fairness::yield_to_sockets;
+use crate::limits::buffers::Share;
 use crate::service::{Seat, Service};
 use crate::sync::lock;
 use crate::table::Entry;
 use crate::top::{self, Pacing};
-use base::SessionId;
-use idle::{Hold, Idle, Penalty, Stall};
-use keeper::{Connection, Frames};
+use base::{ConnectionId, SessionId};
+use idle::{Delay, Hold, Idle, Stall};
+use keeper::{Connection, Frames, OUTBOX_PAUSE_BYTES, TURN_WORK};
+use resources::{Requested, Reservation};
 use send::Outgoing;
 use std::future::Future;
 use std::net::SocketAddr;
@@ -43,10 +46,12 @@ use wire::Id;
 use word::Listing;
 
 /// The task of one connection.
+#[allow(clippy::struct_excessive_bools)] // they are independent
 pub(crate) struct ConnectionTask {
     service: Arc<Service>,
     worker: Seat,
     entry: Arc<Entry>,
+    id: ConnectionId,
     stream: Stream,
     remote: SocketAddr,
     frames: Frames,
@@ -65,7 +70,18 @@ pub(crate) struct ConnectionTask {
     listing: Option<Listing>,
     idle: Idle,
     stall: Stall,
-    penalty: Penalty,
+    /// Delays input and output.
+    penalty: Delay,
+    /// Delays input only.
+    rest: Delay,
+    /// Whether `rest` ends as soon as all requests of the connection are answered.
+    rests_for_replies: bool,
+    /// The work since the task was last polled.
+    work: u64,
+    /// Whether the client has read all output or completed a request since the buffers were counted.
+    has_progressed: bool,
+    reservation: Option<Reservation>,
+    requested: Requested,
     pacing: Pacing,
     /// Bytes of large requests in flight, as counted by [`crate::limits`].
     large: u64,
@@ -82,11 +98,15 @@ enum Turn {
 
 /// The connection state from which the task chooses its next step.
 #[derive(Clone, Copy, Debug)]
+#[allow(clippy::struct_excessive_bools)] // they are independent
 struct ConnectionStatus {
     is_closed: bool,
     /// The number of requests waiting for a reply.
     outstanding: usize,
     wants_more: bool,
+    can_resume: bool,
+    has_exceeded: bool,
+    output_bytes: usize,
 }
 
 impl ConnectionStatus {
@@ -95,6 +115,9 @@ impl ConnectionStatus {
             is_closed: connection.is_closed(),
             outstanding: connection.outstanding(),
             wants_more: connection.wants_more(),
+            can_resume: connection.can_resume(),
+            has_exceeded: connection.has_exceeded(),
+            output_bytes: connection.output_bytes(),
         }
     }
 }
@@ -112,7 +135,14 @@ impl ConnectionTask {
         let keeper = &service.settings.keeper;
         let entry =
             service.hub.table.insert(&worker, |id| Connection::new(id, remote, now, keeper));
+        let id = {
+            let mut state = entry.lock();
+            state.connection.set_limits(service.hub.limits.connection);
+            state.share = Some(Share::default());
+            state.connection.id()
+        };
         ConnectionTask {
+            id,
             frames: Frames::new(keeper.frame_size_max),
             input: Vec::new(),
             needed: 0,
@@ -123,7 +153,13 @@ impl ConnectionTask {
             listing: None,
             idle: Idle::default(),
             stall: Stall::default(),
-            penalty: Penalty::default(),
+            penalty: Delay::default(),
+            rest: Delay::default(),
+            rests_for_replies: false,
+            work: 0,
+            has_progressed: false,
+            reservation: None,
+            requested: Requested::Nothing,
             pacing: Pacing::default(),
             large: 0,
             has_left: false,
@@ -146,15 +182,26 @@ impl ConnectionTask {
 
     fn turn(&mut self, cx: &mut Context<'_>) -> Turn {
         if self.penalty.poll(cx).is_pending() {
+            self.count_buffers();
             return Turn::Wait;
         }
         let Ok(sent) = self.send(cx) else { return Turn::End };
         let sent_all = sent.is_some();
         let look = sent.unwrap_or_else(|| ConnectionStatus::at(&self.entry.lock().connection));
-        let ConnectionStatus { is_closed, outstanding, wants_more } = look;
+        let ConnectionStatus { is_closed, outstanding, wants_more, .. } = look;
         self.wants_more = wants_more;
+        if look.has_exceeded
+            && let Some(turn) = self.handle_exceeded()
+        {
+            return turn;
+        }
         if outstanding == 0 {
+            self.all_answered();
             self.service.limits.large_done(std::mem::take(&mut self.large));
+        }
+        let is_resting = self.rest.poll(cx).is_pending();
+        if sent_all && look.can_resume && !is_resting {
+            return self.feed(&[]);
         }
         let takes_no_more =
             is_closed || self.service.is_stopping() || (self.at_end && !self.has_backlog);
@@ -165,10 +212,12 @@ impl ConnectionTask {
             let is_done = sent_all && (is_closed || outstanding == 0);
             return if is_done { Turn::End } else { self.wait(cx, sent_all) };
         }
-        if sent_all && self.outgoing.take_resume_due() {
-            return self.feed(&[]);
-        }
-        if !self.wants_more || self.pacing.poll(cx, &self.service).is_pending() {
+        let is_unread = self.outgoing.size() + look.output_bytes >= OUTBOX_PAUSE_BYTES;
+        if !wants_more
+            || is_resting
+            || is_unread
+            || self.pacing.poll(cx, &self.service).is_pending()
+        {
             return self.wait(cx, sent_all);
         }
         match self.hold(cx, outstanding) {
@@ -188,23 +237,24 @@ impl ConnectionTask {
     /// waker registration happen under one lock. Otherwise the wakeup for a reply that arrives in
     /// between would be lost.
     fn wait(&mut self, cx: &mut Context<'_>, sent_all: bool) -> Turn {
-        let service = &self.service;
-        let deadline = {
+        let (deadline, losers) = {
             let mut state = self.entry.lock();
             let connection = &state.connection;
             let has_update = sent_all && (connection.has_output() || connection.is_closed());
+            let has_update = has_update || connection.has_exceeded();
             if has_update || connection.wants_more() != self.wants_more {
                 return Turn::Again;
             }
-            let sessionless = service.settings.config.limits.sessionless_timeout;
+            let sessionless = self.service.settings.config.limits.sessionless_timeout;
             let deadline = connection.idle_deadline(sessionless);
             state.is_sending = !sent_all;
             if !state.waker.as_ref().is_some_and(|waker| waker.will_wake(cx.waker())) {
                 state.waker = Some(cx.waker().clone());
             }
-            deadline
+            (deadline, self.count_locked(&mut state))
         };
-        if self.idle.poll(cx, &service.clock, deadline).is_ready() {
+        self.close_losers(losers);
+        if self.idle.poll(cx, &self.service.clock, deadline).is_ready() {
             self.note_silence();
             return Turn::End;
         }
@@ -218,14 +268,19 @@ impl ConnectionTask {
         if std::mem::replace(&mut self.has_left, true) {
             return;
         }
+        self.unreserve();
         let service = &self.service;
         let (id, session, last_heard) = {
-            let connection = &self.entry.lock().connection;
+            let mut state = self.entry.lock();
+            service.hub.buffers.leave(&mut state);
+            let connection = &mut state.connection;
+            self.log_exceeded(connection);
+            self.count_if_abandoned(connection);
             (connection.id(), connection.session(), connection.last_heard())
         };
         service.hub.table.remove(id);
         top::connection_closed(service, &self.entry);
-        lock(&service.hub.watches).remove_connection(id);
+        service.hub.remove_watches(id);
         service.limits.large_done(std::mem::take(&mut self.large));
         service.limits.leave(self.remote.ip());
         service.detach(&self.worker, id, session, last_heard);
@@ -245,13 +300,20 @@ impl Future for ConnectionTask {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        self.work = 0;
         for _ in 0..TURNS_MAX {
             match self.turn(cx) {
+                Turn::Again if self.work >= TURN_WORK => break,
                 Turn::Again => {}
                 Turn::Wait => return Poll::Pending,
                 Turn::End => return Poll::Ready(()),
             }
         }
+        // Sending first keeps the output of a client that reads from counting as buffered.
+        if self.penalty.poll(cx).is_ready() && self.send(cx).is_err() {
+            return Poll::Ready(());
+        }
+        self.count_buffers();
         yield_to_sockets(cx)
     }
 }

@@ -3,7 +3,7 @@
 
 use super::{ConnectionTask, Turn};
 use std::cell::RefCell;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll};
 use tokio::io::ReadBuf;
 
 thread_local! {
@@ -13,12 +13,19 @@ thread_local! {
 impl ConnectionTask {
     /// Reads once, and feeds the bytes to the connection.
     pub(super) fn read(&mut self, cx: &mut Context<'_>) -> Poll<Turn> {
+        if self.input.len() >= SCRATCH_SIZE && !self.reserve() {
+            return Poll::Ready(Turn::Again);
+        }
         SCRATCH.with_borrow_mut(|scratch| {
             let mut buffer = ReadBuf::new(scratch);
-            if ready!(self.stream.poll_read(cx, &mut buffer)).is_err() {
-                return Poll::Ready(Turn::End);
+            match self.stream.poll_read(cx, &mut buffer) {
+                Poll::Ready(Ok(())) => Poll::Ready(self.take_bytes(buffer.filled())),
+                Poll::Ready(Err(_)) => Poll::Ready(Turn::End),
+                Poll::Pending => {
+                    self.await_client();
+                    Poll::Pending
+                }
             }
-            Poll::Ready(self.take_bytes(buffer.filled()))
         })
     }
 
@@ -31,7 +38,13 @@ impl ConnectionTask {
             return self.feed(bytes);
         }
         // The buffer grows by the bytes received, never by a length that the client claims.
+        let size = self.input.len() + bytes.len();
+        if size > self.input.capacity() {
+            let capacity = (2 * self.input.len()).min(self.needed).max(size);
+            self.input.reserve_exact(capacity - self.input.len());
+        }
         self.input.extend_from_slice(bytes);
+        self.note_received();
         if self.input.len() < self.needed {
             return Turn::Again;
         }
@@ -40,4 +53,4 @@ impl ConnectionTask {
 }
 
 /// Bytes per read: the usual size of a socket buffer.
-const SCRATCH_SIZE: usize = 64 << 10;
+pub(super) const SCRATCH_SIZE: usize = 64 << 10;

@@ -3,7 +3,6 @@
 
 use super::{ConnectionStatus, ConnectionTask, Stream};
 use crate::sync::lock;
-use keeper::OUTBOX_PAUSE_BYTES;
 use rustix::net::{SendFlags, send};
 use socket2::SockRef;
 use std::io;
@@ -16,8 +15,6 @@ use tokio::net::TcpStream;
 pub(super) struct Outgoing {
     bytes: Vec<u8>,
     sent: usize,
-    /// Whether so much output was pending that the connection may have stopped accepting requests.
-    resume_due: bool,
 }
 
 impl Outgoing {
@@ -36,10 +33,14 @@ impl Outgoing {
         self.sent == self.bytes.len()
     }
 
-    /// Whether the connection should be fed again because its output has been sent. Resets the
-    /// flag.
-    pub(super) fn take_resume_due(&mut self) -> bool {
-        std::mem::take(&mut self.resume_due)
+    /// The size of the output, including the part that was sent.
+    pub(super) fn size(&self) -> usize {
+        self.bytes.len()
+    }
+
+    /// The memory of the output.
+    pub(super) fn capacity(&self) -> usize {
+        self.bytes.capacity()
     }
 }
 
@@ -50,18 +51,23 @@ impl ConnectionTask {
     /// miss a later reply.
     pub(super) fn send(&mut self, cx: &mut Context<'_>) -> io::Result<Option<ConnectionStatus>> {
         loop {
-            let Outgoing { bytes, sent, resume_due } = &mut self.outgoing;
+            let Outgoing { bytes, sent } = &mut self.outgoing;
             while *sent < bytes.len() {
                 match self.stream.poll_write(cx, &bytes[*sent..]) {
                     Poll::Ready(Ok(0)) => return Err(io::ErrorKind::WriteZero.into()),
                     Poll::Ready(Ok(written)) => *sent += written,
                     Poll::Ready(Err(error)) => return Err(error),
-                    Poll::Pending => return Ok(None),
+                    Poll::Pending => {
+                        // The output may stay for a long time, so its spare capacity is freed.
+                        bytes.shrink_to(KEPT_MAX);
+                        return Ok(None);
+                    }
                 }
             }
             if self.stream.poll_flush(cx)?.is_pending() {
                 return Ok(None);
             }
+            self.has_progressed |= *sent > 0;
             *sent = 0;
             bytes.clear();
             if bytes.capacity() > KEPT_MAX {
@@ -76,7 +82,6 @@ impl ConnectionTask {
             state.traffic.bytes += bytes.len() as u64;
             let is_last = state.connection.is_closed();
             drop(state);
-            *resume_due |= bytes.len() >= OUTBOX_PAUSE_BYTES;
             lock(&self.worker.counters).metrics.counters.response_bytes += bytes.len() as u64;
             if is_last {
                 self.send_last();

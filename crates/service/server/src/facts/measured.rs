@@ -71,7 +71,7 @@ impl Facts {
 
     fn gauges(&self) -> Gauges {
         let count = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
-        let watch_count = count(lock(&self.service.hub.watches).count());
+        let watches = lock(&self.service.hub.watches).total_usage();
         let (open, max) = environment::file_descriptors();
         let local_sessions = self.local_sessions_count();
         let [client_expiry, quorum_expiry] = self.certificate_expiries();
@@ -86,7 +86,11 @@ impl Facts {
             global_sessions: count(tree.sessions().size_hint().0),
             local_sessions,
             znode_count: count(tree.node_count()),
-            watch_count,
+            watch_count: count(watches.count),
+            watch_memory_bytes: Some(count(watches.bytes)),
+            connection_buffer_bytes: Some(count(self.service.hub.buffers.bytes())),
+            in_flight_write_bytes: Some(count(self.service.inbox.in_flight_bytes())),
+            client_limit_refusals: Some(self.service.published.limit_log.total().cast_signed()),
             ephemerals_count: count(tree.ephemerals_count()),
             approximate_data_size: i64::try_from(tree.approximate_data_size()).unwrap_or(i64::MAX),
             tree_bytes: Some(count(tree.memory())),

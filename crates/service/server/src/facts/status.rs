@@ -82,7 +82,11 @@ impl Facts {
             path: path.to_owned(),
             kind: kind.to_owned(),
         };
-        lock(&self.service.hub.watches).of(connection).take(WATCHES_MAX).map(watch).collect()
+        lock(&self.service.hub.watches)
+            .of(connection, WATCHES_MAX)
+            .take(WATCHES_MAX)
+            .map(watch)
+            .collect()
     }
 }
 

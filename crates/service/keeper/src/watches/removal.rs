@@ -1,0 +1,90 @@
+//! Removes the watches of closed connections, and chooses the connection to close when all watches
+//! together use too much memory.
+//!
+//! A connection can have millions of watches, and writes wait while the table is locked. They are
+//! therefore removed in slices. Until then they still trigger, but their events reach no client.
+
+use super::{ALL, Manager, Watches};
+use crate::{Clients, Limit};
+use base::ConnectionId;
+
+impl Watches {
+    /// Removes all watches of a closed connection at once.
+    pub fn remove_connection(&mut self, connection: ConnectionId) {
+        self.release(connection);
+        while self.sweep() {}
+    }
+
+    /// Leaves the watches of a closed connection to [`Watches::sweep`].
+    pub fn release(&mut self, connection: ConnectionId) {
+        for manager in [&mut self.data, &mut self.child] {
+            let watched = manager.connections.remove(&connection);
+            manager.closed.extend(watched.map(|watched| (connection, watched.paths)));
+        }
+    }
+
+    /// Removes one slice of the released watches. Returns whether any may be left.
+    pub fn sweep(&mut self) -> bool {
+        self.data.sweep() || self.child.sweep()
+    }
+
+    /// The connection that must be closed and released because the table exceeds `bytes_max`: the
+    /// one whose watches use the most memory. Released watches are removed first.
+    ///
+    /// The caller must close the connection before it releases the watches. Otherwise the client
+    /// could miss an event and still receive later replies.
+    pub fn largest_if_above(&mut self, bytes_max: usize) -> Option<ConnectionId> {
+        let mut has_released = true;
+        while self.total_usage().bytes > bytes_max {
+            if !has_released {
+                let all = self.data.connections.keys().chain(self.child.connections.keys());
+                return all.copied().max_by_key(|id| (self.usage(*id).bytes, *id));
+            }
+            has_released = self.sweep();
+        }
+        None
+    }
+
+    /// Disconnects the clients with the most watches until the table uses at most `bytes_max`.
+    pub fn enforce(&mut self, bytes_max: usize, clients: &mut dyn Clients) {
+        while let Some(largest) = self.largest_if_above(bytes_max) {
+            clients.with(largest, &mut |connection| connection.abort(Limit::TotalWatches));
+            self.release(largest);
+        }
+    }
+}
+
+impl Manager {
+    fn sweep(&mut self) -> bool {
+        if self.closed.is_empty() {
+            return false;
+        }
+        let mut work = 0;
+        while let Some((connection, paths)) = self.closed.last_mut() {
+            if work >= SLICE_WORK {
+                return true;
+            }
+            let connection = *connection;
+            match paths.pop_last() {
+                Some(path) => {
+                    work += WATCH_WORK + path.len();
+                    self.remove(connection, &path, ALL);
+                }
+                None => _ = self.closed.pop(),
+            }
+        }
+        if self.paths.capacity() > CAPACITY_KEPT.max(self.paths.len() * SPARSE) {
+            self.paths.shrink_to(self.paths.len() * 2);
+        }
+        false
+    }
+}
+
+/// The work of one slice, in the unit of [`crate::TURN_WORK`]: about 1,000 watches.
+const SLICE_WORK: usize = 1 << 18;
+/// The work of removing one watch, apart from hashing its path.
+const WATCH_WORK: usize = 256;
+/// The table of paths shrinks when less than `1 / SPARSE` of its capacity is in use.
+const SPARSE: usize = 16;
+/// The table of paths does not shrink below this capacity.
+const CAPACITY_KEPT: usize = 1 << 14;

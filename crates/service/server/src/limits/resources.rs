@@ -1,0 +1,63 @@
+//! The limits on what connections hold, with defaults that are derived from the memory budget.
+
+use crate::settings::{Settings, bytes};
+use keeper::{ConnectionLimits, Limit, OUTBOX_MAX_BYTES};
+
+/// The limits for each connection and in sum. Sizes are in bytes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ResourceLimits {
+    pub(crate) connection: ConnectionLimits,
+    pub(crate) watch_bytes: usize,
+    pub(crate) buffer_bytes: usize,
+    pub(crate) in_flight_bytes: usize,
+}
+
+impl ResourceLimits {
+    pub(crate) fn new(settings: &Settings) -> ResourceLimits {
+        let held = settings.config.limits.held;
+        let size = |configured: Option<u64>, default: usize| {
+            configured.map_or(default, |size| usize::try_from(size).unwrap_or(usize::MAX))
+        };
+        let watch_bytes = size(held.watch_bytes, settings.memory.watches());
+        let frames = settings.keeper.frame_size_max.saturating_mul(FRAMES_BUFFERED_MIN);
+        let buffer_bytes = size(held.buffer_bytes, settings.memory.buffers().max(frames));
+        let in_flight_bytes = size(held.in_flight_bytes, (buffer_bytes / 4).min(IN_FLIGHT_BYTES));
+        let reply_bytes = size(held.reply_bytes, (buffer_bytes / 4 * 3).min(REPLY_BYTES));
+        let reply_bytes = reply_bytes.min(REPLY_BYTES_MAX);
+        let output_bytes = (reply_bytes + OUTPUT_BESIDE_REPLY_BYTES).max(OUTBOX_MAX_BYTES);
+        let connection = ConnectionLimits {
+            watch_bytes: size(held.session_watch_bytes, watch_bytes / 2),
+            reply_bytes,
+            output_bytes: size(held.unread_bytes, output_bytes),
+            in_flight_bytes: in_flight_bytes / 4,
+            identities: bytes(held.identities),
+            identity_bytes: bytes(held.identity_bytes),
+        };
+        ResourceLimits { connection, watch_bytes, buffer_bytes, in_flight_bytes }
+    }
+
+    /// The configuration key of a limit, and its value.
+    pub(crate) fn describe(&self, limit: Limit) -> (&'static str, usize) {
+        match limit {
+            Limit::Watches => ("quorate.maxSessionWatchMemory", self.connection.watch_bytes),
+            Limit::Reply => ("quorate.maxReplyBytes", self.connection.reply_bytes),
+            Limit::Output => ("quorate.maxUnreadBytes", self.connection.output_bytes),
+            Limit::Identities => ("quorate.maxIdentities", self.connection.identities),
+            Limit::IdentityBytes => ("quorate.maxIdentityBytes", self.connection.identity_bytes),
+            Limit::TotalWatches => ("quorate.maxWatchMemory", self.watch_bytes),
+            Limit::TotalBuffers => ("quorate.maxBufferMemory", self.buffer_bytes),
+        }
+    }
+}
+
+/// By default the buffers have room for this many frames of the largest size.
+const FRAMES_BUFFERED_MIN: usize = 8;
+/// The highest default for writes in flight. A link to another member is closed at 64 MiB of unsent
+/// output, and a leader's links carry the writes of all members.
+const IN_FLIGHT_BYTES: usize = 16 << 20;
+/// The highest default for a reply. Writes wait while a reply is built.
+const REPLY_BYTES: usize = 128 << 20;
+/// The length of a frame must fit in an `i32`.
+const REPLY_BYTES_MAX: usize = 1 << 30;
+/// The room for other output next to a reply of the largest size.
+const OUTPUT_BESIDE_REPLY_BYTES: usize = 8 << 20;

@@ -1,0 +1,133 @@
+//! Clients that hold too much of the server's memory, and the effect on other clients.
+
+use super::Running;
+use super::client::{Client, get, set, word};
+use jute::Encode;
+use std::io::Write;
+use std::time::{Duration, Instant};
+use wire::OpCode;
+
+fn metric(running: &Running, name: &str) -> usize {
+    let (text, name) = (word(running.address, b"mntr"), format!("zk_{name}\t"));
+    text.lines().find_map(|line| line.strip_prefix(&name)).unwrap().parse().unwrap()
+}
+
+fn await_metric(running: &Running, name: &str, is_reached: impl Fn(usize) -> bool) {
+    let start = Instant::now();
+    while !is_reached(metric(running, name)) {
+        assert!(start.elapsed() < Duration::from_mins(1), "{name} is {}", metric(running, name));
+    }
+}
+
+fn watch(client: &mut Client, path: &str) -> i32 {
+    client.call(OpCode::Exists, |out| get(path, true).encode(out)).header.err
+}
+
+#[test]
+fn client_with_the_most_watches_is_disconnected_and_its_watches_are_freed() {
+    let limits = [("quorate.maxWatchMemory", "600k"), ("quorate.maxSessionWatchMemory", "590k")];
+    let running = Running::start(&limits);
+    let (mut greedy, mut modest) = (Client::open(running.address), Client::open(running.address));
+    let refused = (0..10_000).find(|n| watch(&mut greedy, &format!("/g{n}")) == -125);
+    assert!(refused.is_some_and(|n| n > 3000), "{refused:?}");
+    assert!(metric(&running, "watch_memory_bytes") <= 590 << 10);
+    assert!((0..100).all(|n| watch(&mut modest, &format!("/m{n}")) == super::NO_NODE));
+    assert_eq!(greedy.rest(), b"");
+    await_metric(&running, "watch_count", |count| count == 100);
+    assert_eq!(metric(&running, "client_limit_refusals"), 2);
+}
+
+#[test]
+fn clients_that_do_not_read_are_disconnected_and_a_fast_reader_is_not() {
+    let running = Running::start(&[("quorate.maxBufferMemory", "4m")]);
+    let mut fast = Client::open(running.address);
+    fast.create("/big", &vec![7; 1_000_000]);
+    let ask = |client: &mut Client| {
+        (0..40)
+            .for_each(|_| _ = client.send(OpCode::GetData, |out| get("/big", false).encode(out)));
+    };
+    let mut stalled: Vec<_> = (0..8).map(|_| Client::open(running.address)).collect();
+    stalled.iter_mut().for_each(ask);
+    await_metric(&running, "client_limit_refusals", |count| count >= 4);
+    ask(&mut fast);
+    assert!((0..40).all(|_| fast.answer().unwrap().header.err == 0));
+    assert!(metric(&running, "connection_buffer_bytes") <= 4 << 20);
+    drop(stalled);
+    await_metric(&running, "connection_buffer_bytes", |bytes| bytes == 0);
+}
+
+#[test]
+fn one_event_for_many_watchers_stays_within_the_sum() {
+    let running = Running::start(&[("quorate.maxBufferMemory", "4m")]);
+    let mut watchers: Vec<_> = (0..20).map(|_| Client::open(running.address)).collect();
+    for watcher in &mut watchers {
+        watcher.call(OpCode::AddWatch, |out| {
+            jute::Writer::new(out).string("/").int(1);
+        });
+    }
+    assert_eq!(Client::open(running.address).create(&format!("/{}", "x".repeat(500_000)), b""), 0);
+    await_metric(&running, "client_limit_refusals", |count| count >= 10);
+}
+
+#[test]
+fn unfinished_large_requests_give_way_to_a_complete_one() {
+    let running = Running::start(&[("quorate.maxBufferMemory", "4m")]);
+    let mut stalled = Client::open(running.address);
+    stalled
+        .stream
+        .write_all(&[&1_000_000_i32.to_be_bytes()[..], &vec![0; 900_000]].concat())
+        .unwrap();
+    await_metric(&running, "connection_buffer_bytes", |bytes| bytes > 800_000);
+    assert_eq!(Client::open(running.address).create("/big", &vec![7; 1_000_000]), 0);
+    assert_eq!(stalled.rest(), b"");
+}
+
+#[test]
+fn large_writes_of_many_clients_wait_for_each_other_and_all_succeed() {
+    let limits = [("quorate.maxBufferMemory", "4m"), ("quorate.maxInFlightBytes", "100k")];
+    let running = Running::start(&limits);
+    let write = || {
+        let (mut client, data) = (Client::open(running.address), vec![7; 400_000]);
+        for _ in 0..4 {
+            client.send(OpCode::SetData, |out| set("/", &data).encode(out));
+            client.send(OpCode::Exists, |out| get("/", false).encode(out));
+        }
+        assert!((0..8).all(|_| client.answer().unwrap().header.err == 0));
+    };
+    std::thread::scope(|scope| (0..12).for_each(|_| _ = scope.spawn(write)));
+    await_metric(&running, "in_flight_write_bytes", |bytes| bytes == 0);
+}
+
+#[test]
+fn paused_reads_are_answered_after_the_client_has_closed_its_side() {
+    let running = Running::start(&[]);
+    let mut client = Client::open(running.address);
+    client.send(OpCode::SetData, |out| set("/", &vec![7; 200_000]).encode(out));
+    (0..50).for_each(|_| _ = client.send(OpCode::GetData, |out| get("/", false).encode(out)));
+    client.stream.shutdown(std::net::Shutdown::Write).unwrap();
+    assert_eq!(std::iter::from_fn(|| client.answer()).count(), 51);
+}
+
+#[test]
+fn address_that_abandons_sessions_gets_no_new_one_but_can_resume() {
+    let running = Running::start(&[("quorate.maxAbandonedSessions", "3")]);
+    for _ in 0..5 {
+        Client::open(running.address).call(OpCode::CloseSession, |_| {});
+    }
+    let open = || Client::dial(running.address).handshake(0, &[0; 16]);
+    let sessions = [(); 3].map(|()| open().unwrap());
+    await_metric(&running, "num_alive_connections", |count| count == 1);
+    assert!(open().is_none());
+    let mut resumed = Client::dial(running.address);
+    assert!(resumed.handshake(sessions[0].session_id, &sessions[0].password).is_some());
+    assert!(open().is_some());
+}
+
+#[test]
+fn frame_above_the_limit_counts_as_a_refusal() {
+    let running = Running::start(&[]);
+    let mut client = Client::open(running.address);
+    client.stream.write_all(&2_000_000_i32.to_be_bytes()).unwrap();
+    assert_eq!(client.rest(), b"");
+    assert_eq!(metric(&running, "client_limit_refusals"), 1);
+}
