@@ -25,9 +25,12 @@ pub(super) struct Cost {
 /// An upper bound for the growth that a write causes, and for the size of its transaction and of
 /// each of its ACLs. In the worst case the body consists of ACL entries, each of which is `auth`.
 #[inline]
-pub(super) fn upper_bound(Write { body, ids, .. }: Write<'_>) -> usize {
+pub(super) fn upper_bound(Write { op, body, ids, .. }: Write<'_>) -> usize {
+    if op == OpCode::SetData || op == OpCode::Delete {
+        return TXN_OVERHEAD + body.len();
+    }
     let expanded: usize = ids.iter().map(|id| acl_memory(1, id.scheme.len() + id.id.len())).sum();
-    TXN_OVERHEAD + body.len() * (GROWTH_PER_BYTE_MAX + expanded.div_ceil(AUTH_ENTRY_SIZE_MIN))
+    TXN_OVERHEAD + body.len() * (GROWTH_PER_BYTE_MAX + expanded / AUTH_ENTRY_SIZE_MIN)
 }
 
 /// The check of one write.

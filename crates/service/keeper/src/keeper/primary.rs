@@ -12,7 +12,7 @@ use super::outgoing::Outgoing;
 use super::reports::Reports;
 use super::{Moment, ReplyTarget, Service, millis};
 use crate::admission::{Admission, Progress, Write};
-use crate::prepare::{AclWork, Changes, Preparation};
+use crate::prepare::{Changes, Preparation};
 use crate::reaper::Reaper;
 use crate::session::{Owner, SessionLocation};
 use crate::submission::{Ask, Submission, Submissions};
@@ -255,7 +255,7 @@ impl Primary {
             reconfiguring: self.reconfigured > self.inflight.last_applied(),
             events: &mut events,
             size_max: service.write_limits.transaction_bytes,
-            acl_work: AclWork::new(&service.config),
+            acl_work: None,
         };
         let prepared = preparation.transaction(&header, &mut batch.bytes, prepare);
         drop(preparation);

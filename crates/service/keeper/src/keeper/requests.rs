@@ -8,7 +8,7 @@
 //! configuration file, clock, connections or requests in flight.
 
 use super::{Access, Keeper, Ready, ReplyTarget, Section, Serving, millis};
-use crate::prepare::{AclWork, Changes, Preparation};
+use crate::prepare::{Changes, Preparation};
 use crate::session::{SessionLocation, held, holder};
 use crate::{Config, Ids, Members};
 use base::{ConnectionId, SessionId, WallTime, Zxid};
@@ -259,7 +259,7 @@ impl Executed {
             events: &mut self.events,
             // The log holds the request, not this transaction, and the proposer has admitted it.
             size_max: usize::MAX,
-            acl_work: AclWork::new(config),
+            acl_work: None,
         };
         preparation.transaction(&header, &mut self.txn, |preparation, out| {
             if let Some(Hold { timeout_ms, renews }) = Hold::of(request) {

@@ -50,23 +50,18 @@ pub(crate) struct Preparation<'a> {
     pub(crate) events: &'a mut Vec<Event>,
     /// The largest transaction that may result, in bytes.
     pub(crate) size_max: usize,
-    pub(crate) acl_work: AclWork,
+    /// `None` until the request meets an ACL that is not the open one.
+    pub(crate) acl_work: Option<Box<AclWork>>,
 }
 
 /// Bounds the work that one request spends on ACLs.
+#[derive(Default)]
 pub(crate) struct AclWork {
-    /// How many bytes of ACLs the request may still store.
-    room: usize,
+    /// The bytes of the ACLs that the request has stored.
+    stored: usize,
     /// The long ACLs, by address, that have granted these permissions. A multi can check the same
     /// ACL thousands of times. No ACL is freed while a request is prepared.
-    granted: Option<SortedSet<(usize, i32)>>,
-}
-
-impl AclWork {
-    #[inline]
-    pub(crate) fn new(config: &Config) -> AclWork {
-        AclWork { room: ACL_BYTES_MAX.max(config.field_size_max), granted: None }
-    }
+    granted: SortedSet<(usize, i32)>,
 }
 
 /// The ACLs that one request may store at all, in bytes. Admission control has a far lower limit,
@@ -151,8 +146,20 @@ impl Preparation<'_> {
 
     /// The ACL as it is stored: without duplicates, and with the client's identities in place of
     /// `auth`.
+    #[inline]
     fn fix_up<'b>(&mut self, acl: Option<Acls<'b>>) -> Outcome<Fixed<'b>> {
-        let fixed = self.config.auth.fix_up_within(acl, self.ids, &mut self.acl_work.room);
+        match acl {
+            Some(acl) if acl == Acls::OPEN => Ok(Fixed::Unchanged(acl)),
+            Some(_) | None => self.fix_up_other(acl),
+        }
+    }
+
+    fn fix_up_other<'b>(&mut self, acl: Option<Acls<'b>>) -> Outcome<Fixed<'b>> {
+        let stored = &mut self.acl_work.get_or_insert_default().stored;
+        let size_max = ACL_BYTES_MAX.max(self.config.field_size_max);
+        let mut room = size_max - *stored;
+        let fixed = self.config.auth.fix_up_within(acl, self.ids, &mut room);
+        *stored = size_max - room;
         fixed.map_err(|invalid| match invalid {
             InvalidAcl::Refused => ErrorCode::InvalidAcl,
             InvalidAcl::NullId => ErrorCode::MarshallingError,
@@ -170,7 +177,7 @@ impl Preparation<'_> {
 
     fn check_acl(&mut self, list: &[Acl], perms: i32) -> Outcome {
         let is_known = list.len() >= LONG_ACL_ENTRIES
-            && !self.acl_work.granted.get_or_insert_default().insert((list.as_ptr().addr(), perms));
+            && !self.acl_work.get_or_insert_default().granted.insert((list.as_ptr().addr(), perms));
         // A denial ends the request, so an ACL that was checked before has granted the permissions.
         let allowed = is_known || self.config.auth.permits(Some(list), self.ids, perms);
         if allowed { Ok(()) } else { Err(ErrorCode::NoAuth) }
