@@ -205,6 +205,7 @@ impl Driver {
         self.apply_deferred();
         self.peers.flush(); // a disk failure also produces messages
         inbox.member_has(self.member.keeper().outstanding());
+        inbox.set_log_full(self.member.is_log_full());
         self.count_decided();
         let ended = self.clock.now();
         if ended.since(self.published_at) >= PUBLISH_EVERY {

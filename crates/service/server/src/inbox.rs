@@ -26,6 +26,8 @@ pub(crate) struct Inbox {
     /// The total size of `batches`. The writes of a connection count until the member has answered
     /// them, even if the connection has closed.
     in_flight_bytes: AtomicUsize,
+    /// See [`node::Member::is_log_full`].
+    is_log_full: AtomicBool,
     /// Whether `waiting` holds anything, so that threads can check without the lock. It may be
     /// spuriously true, but does not stay false while work is pending.
     is_pending: AtomicBool,
@@ -114,6 +116,20 @@ impl Inbox {
     /// The size of the submitted writes without a reply, apart from small batches.
     pub(crate) fn in_flight_bytes(&self) -> usize {
         self.in_flight_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Records, after a round, whether large writes must wait for a snapshot.
+    pub(crate) fn set_log_full(&self, is_full: bool) {
+        // Readers share this cache line, so it is written only when the value changes.
+        if self.is_log_full.load(Ordering::Relaxed) != is_full {
+            self.is_log_full.store(is_full, Ordering::Relaxed);
+        }
+    }
+
+    /// What counts toward the limit on writes in flight. While the log is full, any limit is
+    /// reached, so only small writes pass, one at a time on each connection.
+    pub(crate) fn write_pressure(&self) -> usize {
+        if self.is_log_full.load(Ordering::Relaxed) { usize::MAX } else { self.in_flight_bytes() }
     }
 
     /// The number of submitted requests without a reply.

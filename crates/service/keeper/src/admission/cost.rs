@@ -170,10 +170,8 @@ impl Inspection<'_> {
     /// is always allowed, whatever the size of the subtree.
     fn recount(&self, path: &str, totals: &mut Totals) {
         let Some(top) = self.tree.recounted_by(path) else { return };
-        if self.tree.num_children(top) > 0 {
-            let work = self.tree.node_count() * RECOUNT_WORK_PER_NODE;
-            totals.cost.extra_work += work.min(self.admission.limits.extra_work_bytes / 2);
-        }
+        let work = self.tree.descendants(top) * RECOUNT_WORK_PER_NODE;
+        totals.cost.extra_work += work.min(self.admission.limits.extra_work_bytes / 2);
     }
 }
 

@@ -102,7 +102,7 @@ impl ConnectionTask {
         };
         state.connection.resume(&mut desk);
         let pacing = (service.rate_limits.version() != 0).then_some(&mut self.pacing);
-        let (remote, in_flight) = (*remote, service.inbox.in_flight_bytes());
+        let (remote, in_flight) = (*remote, service.inbox.write_pressure());
         limit_in_flight(&mut state.connection, &service.hub, in_flight);
         let mut cutter =
             FrameSplitter { service, frames, remote, large, requested, in_flight, pacing };
@@ -179,6 +179,7 @@ impl FrameSplitter<'_> {
                 Ok(Frame::Payload(range)) => {
                     let frame = &bytes[at + range.start..at + range.end];
                     if self.must_wait(frame, connection) {
+                        connection.hear(desk.now); // its pings wait behind this frame
                         let has_requests = connection.outstanding() > 0;
                         return (at, BatchEnd::Delayed { has_requests });
                     }
