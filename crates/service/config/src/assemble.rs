@@ -220,9 +220,9 @@ fn limits(settings: &Settings) -> Limits {
             extra_work_bytes: settings.size_if_set("quorate.maxExtraWorkBytes"),
         },
         held: ConnectionResources {
-            watch_bytes: settings.size_if_set("quorate.maxWatchMemory"),
-            session_watch_bytes: settings.size_if_set("quorate.maxSessionWatchMemory"),
-            buffer_bytes: settings.size_if_set("quorate.maxBufferMemory"),
+            watch_bytes: settings.size_if_set("quorate.maxWatchBytes"),
+            session_watch_bytes: settings.size_if_set("quorate.maxWatchBytesPerSession"),
+            buffer_bytes: settings.size_if_set("quorate.maxBufferBytes"),
             unread_bytes: settings.size_if_set("quorate.maxUnreadBytes"),
             reply_bytes: settings.size_if_set("quorate.maxReplyBytes"),
             in_flight_bytes: settings.size_if_set("quorate.maxInFlightBytes"),

@@ -181,11 +181,11 @@ pub struct Sessions {
 /// from its memory budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ConnectionResources {
-    /// The watches of all connections (`quorate.maxWatchMemory`).
+    /// The watches of all connections (`quorate.maxWatchBytes`).
     pub watch_bytes: Option<u64>,
-    /// The watches of one connection (`quorate.maxSessionWatchMemory`).
+    /// The watches of one connection (`quorate.maxWatchBytesPerSession`).
     pub session_watch_bytes: Option<u64>,
-    /// The buffers of all connections (`quorate.maxBufferMemory`).
+    /// The buffers of all connections (`quorate.maxBufferBytes`).
     pub buffer_bytes: Option<u64>,
     /// The unread output of one connection (`quorate.maxUnreadBytes`).
     pub unread_bytes: Option<u64>,

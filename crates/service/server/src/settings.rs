@@ -308,6 +308,11 @@ pub(crate) fn bytes(count: u32) -> usize {
     usize::try_from(count).unwrap_or(usize::MAX)
 }
 
+/// A configured size, or else its default.
+pub(crate) fn size_or(configured: Option<u64>, default: usize) -> usize {
+    configured.map_or(default, |size| usize::try_from(size).unwrap_or(usize::MAX))
+}
+
 /// The timeout for connecting to another member, as in ZooKeeper.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The minimum time without a quorum before a member enters read-only mode, as in ZooKeeper. The

@@ -57,17 +57,17 @@ pub(super) const ROWS: &[Key] = keys! {
 };
 
 pub(super) const LIMITS: &[Key] = keys! {
-    Own "quorate.maxWatchMemory" SIZE, Derived("20% of the memory budget"), Honoured,
+    Own "quorate.maxWatchBytes" SIZE, Derived("20 % of the memory budget"), Honoured,
         "Memory for all watches; beyond it the connection with the most is closed";
-    Own "quorate.maxSessionWatchMemory" SIZE, Derived("half of quorate.maxWatchMemory"), Honoured,
+    Own "quorate.maxWatchBytesPerSession" SIZE, Derived("half of quorate.maxWatchBytes"), Honoured,
         "Memory for the watches of one session; further watches are refused";
-    Own "quorate.maxBufferMemory" SIZE, Derived("10% of the memory budget, at least 8 x jute.maxbuffer"),
+    Own "quorate.maxBufferBytes" SIZE, Derived("10 % of the memory budget, at least 8 x jute.maxbuffer"),
         Honoured, "Memory for the buffers of all connections; beyond it the connection that has held the most for longest is closed";
     Own "quorate.maxUnreadBytes" SIZE, Derived("quorate.maxReplyBytes + 8m, at least 64m"), Honoured,
         "Replies and events that one client has not read; beyond it the connection is closed";
-    Own "quorate.maxReplyBytes" SIZE, Derived("3/4 of quorate.maxBufferMemory, at most 128m"), Honoured,
+    Own "quorate.maxReplyBytes" SIZE, Derived("3/4 of quorate.maxBufferBytes, at most 128m"), Honoured,
         "Largest reply to getChildren, getEphemerals or multiRead; values above 1g mean 1g";
-    Own "quorate.maxInFlightBytes" SIZE, Derived("1/4 of quorate.maxBufferMemory, at most 16m"), Honoured,
+    Own "quorate.maxInFlightBytes" SIZE, Derived("1/4 of quorate.maxBufferBytes, at most 16m"), Honoured,
         "Size of this server's unanswered writes at which large requests wait; one connection gets a quarter";
     Own "quorate.maxIdentities" int(1, Count), Is("1024"), Honoured,
         "Identities of one connection, including its address";

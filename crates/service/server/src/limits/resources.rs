@@ -1,6 +1,6 @@
 //! The limits on what connections hold, with defaults that are derived from the memory budget.
 
-use crate::settings::{Settings, bytes};
+use crate::settings::{Settings, bytes, size_or};
 use keeper::{ConnectionLimits, Limit, OUTBOX_MAX_BYTES};
 
 /// The limits for each connection and in sum. Sizes are in bytes.
@@ -15,20 +15,18 @@ pub(crate) struct ResourceLimits {
 impl ResourceLimits {
     pub(crate) fn new(settings: &Settings) -> ResourceLimits {
         let held = settings.config.limits.held;
-        let size = |configured: Option<u64>, default: usize| {
-            configured.map_or(default, |size| usize::try_from(size).unwrap_or(usize::MAX))
-        };
-        let watch_bytes = size(held.watch_bytes, settings.memory.watches());
+        let watch_bytes = size_or(held.watch_bytes, settings.memory.watches());
         let frames = settings.keeper.frame_size_max.saturating_mul(FRAMES_BUFFERED_MIN);
-        let buffer_bytes = size(held.buffer_bytes, settings.memory.buffers().max(frames));
-        let in_flight_bytes = size(held.in_flight_bytes, (buffer_bytes / 4).min(IN_FLIGHT_BYTES));
-        let reply_bytes = size(held.reply_bytes, (buffer_bytes / 4 * 3).min(REPLY_BYTES));
+        let buffer_bytes = size_or(held.buffer_bytes, settings.memory.buffers().max(frames));
+        let in_flight_bytes =
+            size_or(held.in_flight_bytes, (buffer_bytes / 4).min(IN_FLIGHT_BYTES));
+        let reply_bytes = size_or(held.reply_bytes, (buffer_bytes / 4 * 3).min(REPLY_BYTES));
         let reply_bytes = reply_bytes.min(REPLY_BYTES_MAX);
         let output_bytes = (reply_bytes + OUTPUT_BESIDE_REPLY_BYTES).max(OUTBOX_MAX_BYTES);
         let connection = ConnectionLimits {
-            watch_bytes: size(held.session_watch_bytes, watch_bytes / 2),
+            watch_bytes: size_or(held.session_watch_bytes, watch_bytes / 2),
             reply_bytes,
-            output_bytes: size(held.unread_bytes, output_bytes),
+            output_bytes: size_or(held.unread_bytes, output_bytes),
             in_flight_bytes: in_flight_bytes / 4,
             identities: bytes(held.identities),
             identity_bytes: bytes(held.identity_bytes),
@@ -39,13 +37,13 @@ impl ResourceLimits {
     /// The configuration key of a limit, and its value.
     pub(crate) fn describe(&self, limit: Limit) -> (&'static str, usize) {
         match limit {
-            Limit::Watches => ("quorate.maxSessionWatchMemory", self.connection.watch_bytes),
+            Limit::Watches => ("quorate.maxWatchBytesPerSession", self.connection.watch_bytes),
             Limit::Reply => ("quorate.maxReplyBytes", self.connection.reply_bytes),
             Limit::Output => ("quorate.maxUnreadBytes", self.connection.output_bytes),
             Limit::Identities => ("quorate.maxIdentities", self.connection.identities),
             Limit::IdentityBytes => ("quorate.maxIdentityBytes", self.connection.identity_bytes),
-            Limit::TotalWatches => ("quorate.maxWatchMemory", self.watch_bytes),
-            Limit::TotalBuffers => ("quorate.maxBufferMemory", self.buffer_bytes),
+            Limit::TotalWatches => ("quorate.maxWatchBytes", self.watch_bytes),
+            Limit::TotalBuffers => ("quorate.maxBufferBytes", self.buffer_bytes),
         }
     }
 }

@@ -1,27 +1,24 @@
 //! Derives the limits on writes and on the log from the configuration and the memory budget.
 
-use super::Settings;
+use super::{Settings, size_or};
 use broadcast::Store;
 use keeper::WriteLimits;
 
 impl Settings {
     pub(crate) fn write_limits(&self) -> WriteLimits {
         let configured = &self.config.limits.writes;
-        let or = |value: Option<u64>, default: usize| {
-            value.map_or(default, |value| usize::try_from(value).unwrap_or(usize::MAX))
-        };
         let mut limits = WriteLimits::of(&self.keeper);
         if self.has_journal() {
             limits.transaction_bytes = limits.transaction_bytes.min(JOURNAL_ITEM_BYTES_MAX);
         }
-        limits.acl_bytes = or(Some(configured.acl_bytes), 0);
-        limits.tree_bytes = or(configured.tree_bytes, self.memory.tree().min(TREE_BYTES_MAX));
+        limits.acl_bytes = usize::try_from(configured.acl_bytes).unwrap_or(usize::MAX);
+        limits.tree_bytes = size_or(configured.tree_bytes, self.memory.tree().min(TREE_BYTES_MAX));
         let of_session = (limits.tree_bytes / 10).clamp(EPHEMERAL_BYTES_MIN, EPHEMERAL_BYTES_MAX);
-        limits.session_ephemeral_bytes = or(configured.session_ephemeral_bytes, of_session);
-        limits.ephemeral_bytes = or(configured.ephemeral_bytes, limits.tree_bytes / 2);
+        limits.session_ephemeral_bytes = size_or(configured.session_ephemeral_bytes, of_session);
+        limits.ephemeral_bytes = size_or(configured.ephemeral_bytes, limits.tree_bytes / 2);
         let extra_work = (self.memory.log() / 4).min(EXTRA_WORK_BYTES_MAX);
         limits.extra_work_bytes =
-            or(configured.extra_work_bytes, extra_work.max(limits.transaction_bytes));
+            size_or(configured.extra_work_bytes, extra_work.max(limits.transaction_bytes));
         limits
     }
 

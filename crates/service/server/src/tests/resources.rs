@@ -25,7 +25,7 @@ fn watch(client: &mut Client, path: &str) -> i32 {
 
 #[test]
 fn client_with_the_most_watches_is_disconnected_and_its_watches_are_freed() {
-    let limits = [("quorate.maxWatchMemory", "600k"), ("quorate.maxSessionWatchMemory", "590k")];
+    let limits = [("quorate.maxWatchBytes", "600k"), ("quorate.maxWatchBytesPerSession", "590k")];
     let running = Running::start(&limits);
     let (mut greedy, mut modest) = (Client::open(running.address), Client::open(running.address));
     let refused = (0..10_000).find(|n| watch(&mut greedy, &format!("/g{n}")) == -125);
@@ -39,7 +39,7 @@ fn client_with_the_most_watches_is_disconnected_and_its_watches_are_freed() {
 
 #[test]
 fn clients_that_do_not_read_are_disconnected_and_a_fast_reader_is_not() {
-    let running = Running::start(&[("quorate.maxBufferMemory", "4m")]);
+    let running = Running::start(&[("quorate.maxBufferBytes", "4m")]);
     let mut fast = Client::open(running.address);
     fast.create("/big", &vec![7; 1_000_000]);
     let ask = |client: &mut Client| {
@@ -58,7 +58,7 @@ fn clients_that_do_not_read_are_disconnected_and_a_fast_reader_is_not() {
 
 #[test]
 fn one_event_for_many_watchers_stays_within_the_sum() {
-    let running = Running::start(&[("quorate.maxBufferMemory", "4m")]);
+    let running = Running::start(&[("quorate.maxBufferBytes", "4m")]);
     let mut watchers: Vec<_> = (0..20).map(|_| Client::open(running.address)).collect();
     for watcher in &mut watchers {
         watcher.call(OpCode::AddWatch, |out| {
@@ -71,7 +71,7 @@ fn one_event_for_many_watchers_stays_within_the_sum() {
 
 #[test]
 fn unfinished_large_requests_give_way_to_a_complete_one() {
-    let running = Running::start(&[("quorate.maxBufferMemory", "4m")]);
+    let running = Running::start(&[("quorate.maxBufferBytes", "4m")]);
     let mut stalled = Client::open(running.address);
     stalled
         .stream
@@ -84,7 +84,7 @@ fn unfinished_large_requests_give_way_to_a_complete_one() {
 
 #[test]
 fn large_writes_of_many_clients_wait_for_each_other_and_all_succeed() {
-    let limits = [("quorate.maxBufferMemory", "4m"), ("quorate.maxInFlightBytes", "100k")];
+    let limits = [("quorate.maxBufferBytes", "4m"), ("quorate.maxInFlightBytes", "100k")];
     let running = Running::start(&limits);
     let write = || {
         let (mut client, data) = (Client::open(running.address), vec![7; 400_000]);
