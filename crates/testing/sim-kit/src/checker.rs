@@ -18,6 +18,7 @@ pub mod consistency;
 mod counts;
 mod errors;
 mod judge;
+mod limits;
 pub mod linear;
 mod model;
 mod reads;
@@ -33,6 +34,7 @@ mod tests;
 pub use configuration::{Configuration, Reconfiguration};
 pub use counts::Counts;
 pub use judge::judge;
+pub use limits::Limits;
 pub use model::{Change, EventKind, Kind, Model, ModelConfig, Node};
 pub use record::{
     Acl, Body, Commit, Connection, Fate, Frame, History, Mode, Op, Part, Request, SeenNode,

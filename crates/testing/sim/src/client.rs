@@ -2,13 +2,14 @@
 //! and receives for `checker`.
 
 use crate::codec;
+use crate::greedy::Greed;
 use crate::workload::Workload;
 use base::{Rng, Time};
 use jute::{Decode, Encode, Reader};
 use sim_kit::checker::{Connection, Fate, Frame, Op, Request, Violation};
 use std::collections::VecDeque;
 use std::time::Duration;
-use wire::{ConnectRequest, ConnectResponse, ReplyHeader, xid};
+use wire::{ConnectRequest, ConnectResponse, ErrorCode, ReplyHeader, xid};
 
 /// Whether the client has a connection, and whether a session is open on that connection. A
 /// connection is identified by its link.
@@ -76,6 +77,10 @@ pub(crate) struct Client {
     pub(crate) takes_read_only: bool,
     /// Whether the client has disappeared without closing its session.
     pub(crate) gone: bool,
+    /// The state of a greedy client; `None` for an ordinary one.
+    pub(crate) greed: Option<Greed>,
+    /// Whether the client has sent more credentials on this connection than the server may accept.
+    has_excess_identities: bool,
 }
 
 impl Client {
@@ -125,6 +130,13 @@ impl Client {
             if self.operates {
                 ids.push(("super".into(), String::new()));
             }
+            bytes.extend(auth_frame("digest", credentials.as_bytes()));
+        }
+        let (credentials, is_excessive) =
+            self.greed.as_mut().map(Greed::credentials).unwrap_or_default();
+        self.has_excess_identities = is_excessive;
+        for credentials in credentials {
+            ids.push(("digest".into(), auth::digest_id(auth::DigestAlg::default(), &credentials)));
             bytes.extend(auth_frame("digest", credentials.as_bytes()));
         }
         self.record = Some(Connection {
@@ -222,8 +234,15 @@ impl Client {
         if header.xid == xid::AUTH {
             return match header.err {
                 0 => Ok(Seen::Nothing),
+                err if self.has_excess_identities && err == ErrorCode::AuthFailed.number() => {
+                    Ok(Seen::Nothing)
+                }
                 err => Err(Violation::new("auth", format!("error {err}"))),
             };
+        }
+        if self.has_excess_identities {
+            let what = format!("a connection with too many identities received {header:?}");
+            return Err(Violation::new("limit.identities", what));
         }
         if header.xid == xid::NOTIFICATION {
             let kind = reader.int().map_err(malformed)?;

@@ -14,6 +14,7 @@ impl World {
     /// unresponsive server.
     pub(crate) fn client_wakes(&mut self, index: usize) -> Step {
         let (now, settling) = (self.now, self.is_settling());
+        self.plan_greedy_client(index);
         let client = &mut self.clients[index];
         if client.gone {
             return Ok(());
@@ -71,6 +72,9 @@ impl World {
                 }
                 let at_least = self.shown.must_see(client, &op);
                 bytes.extend(client.send(op, now, at_least));
+                if let (Some(_), Some(request)) = (&client.greed, client.outstanding.back()) {
+                    self.admissions.sent(client.session, request, now);
+                }
                 let is_done = client.operates && client.script.is_empty();
                 if ends || is_done || client.outstanding.len() >= window {
                     break;

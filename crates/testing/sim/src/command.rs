@@ -57,6 +57,9 @@ pub struct Arguments {
     /// of the seeds end early, because a member refuses to start on corrupt data
     #[arg(long)]
     damage: bool,
+    /// With standalone or members: add greedy clients, and make all limits small
+    #[arg(long)]
+    greedy: bool,
     /// With recipes: run only this recipe instead of a random one
     #[arg(long, value_name = "NAME", value_parser = crate::recipe_names())]
     recipe: Option<String>,
@@ -153,13 +156,16 @@ impl Arguments {
     fn simulator(&self, what: SimulationKind) -> Simulator {
         let engine = engine_named(&self.engine).expect("the command line accepts only these names");
         let (damage, recipe, protocol) = (self.damage, self.recipe.clone(), self.protocol);
-        Simulator { what, engine, damage, recipe, protocol }
+        Simulator { what, engine, damage, greedy: self.greedy, recipe, protocol }
     }
 
     /// Returns whether all invariants held.
     fn simulate(&self, what: SimulationKind) -> Result<bool, String> {
         if self.open {
             return Err("only `quorate sim` has the laboratory".to_owned());
+        }
+        if self.greedy && !matches!(what, SimulationKind::Standalone | SimulationKind::Members) {
+            return Err("--greedy works only with standalone and members".to_owned());
         }
         let simulator = self.simulator(what);
         if what == SimulationKind::Commit && self.replay.is_none() && !self.quiet {
@@ -249,6 +255,7 @@ impl Arguments {
         );
         words.extend(self.recipe.iter().map(|recipe| format!("--recipe {recipe}")));
         words.extend(self.damage.then(|| "--damage".to_owned()));
+        words.extend(self.greedy.then(|| "--greedy".to_owned()));
         format!("{} --replay {seed}", words.join(" "))
     }
 }

@@ -4,7 +4,7 @@
 use crate::events::{Event, Step, World};
 use crate::view::Direction;
 use base::{ConnectionId, SessionId};
-use keeper::{Ask, Connection, Desk, Frame, Frames, Ids, Origin};
+use keeper::{Ask, Connection, Desk, Frame, Frames, Ids, Limit, Origin};
 use node::Served;
 use std::time::Duration;
 
@@ -25,6 +25,10 @@ struct Turn {
     again: bool,
     /// The session whose client sent something.
     heard: Option<i64>,
+    /// The limits because of which requests were refused or the connection was closed.
+    exceeded: Vec<Limit>,
+    /// Whether the client sent a frame that is too long.
+    broken: bool,
 }
 
 impl World {
@@ -42,7 +46,10 @@ impl World {
         let connection = ConnectionId { slot, generation: host.generation };
         link.connection = Some(connection);
         let remote = std::net::SocketAddr::from(([127, 0, 0, 1], 1000));
-        let fresh = Connection::new(connection, remote, now, &site.keeper_config);
+        let mut fresh = Connection::new(connection, remote, now, &site.keeper_config);
+        if let Some(greedy) = &self.options.greedy {
+            fresh.set_limits(greedy.connections);
+        }
         host.shared.0.borrow_mut().table.connections.insert(connection, fresh);
         let frames = Frames::new(site.keeper_config.frame_size_max);
         host.wires
@@ -72,6 +79,10 @@ impl World {
         while let Some(turn) = self.turn(member, id) {
             self.check_gate(member)?;
             self.heard.extend(turn.heard.map(|session| (session, self.now)));
+            turn.exceeded.into_iter().for_each(|limit| self.reach_on_connection(limit));
+            if turn.broken {
+                self.reach("frame");
+            }
             if !turn.output.is_empty() {
                 self.send_to_client(turn.link, turn.output);
             }
@@ -125,7 +136,8 @@ impl World {
         wire.input.drain(..took);
         let again = room && connection.has_output();
         let ends = broken || (connection.is_closed() && !connection.has_output());
-        Some(Turn { link: wire.link, output, ends, again, heard })
+        let (link, exceeded) = (wire.link, connection.take_exceeded());
+        Some(Turn { link, output, ends, again, heard, exceeded, broken })
     }
 
     /// Closes the server's end of a connection. The member notices immediately, the client later.

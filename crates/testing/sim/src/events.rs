@@ -9,6 +9,7 @@
 use crate::apps::{AppEvent, Process};
 use crate::client::Client;
 use crate::ensemble::Ensemble;
+use crate::greedy::Admissions;
 use crate::ledger::Ledger;
 use crate::options::Options;
 use crate::programs::Program;
@@ -159,6 +160,7 @@ pub(crate) struct World {
     pub(crate) ledger: Ledger,
     pub(crate) trees: Vec<SeenTree>,
     pub(crate) shown: SeenZxids,
+    pub(crate) admissions: Admissions,
     /// Sessions that some member has ended, so that any member may refuse them.
     pub(crate) ended: SortedSet<i64>,
     /// Local sessions that a client tried to resume on another member too early, before the
@@ -209,7 +211,7 @@ impl World {
         }
         let mode = if options.strict_names { MetadataMode::Strict } else { MetadataMode::Ordered };
         let nodes = options.ensemble.as_ref().map_or(vec![NodeId(1)], Ensemble::everyone);
-        let site = |node: &NodeId| Site::new(*node, mode, options.keeper(*node));
+        let site = |node: &NodeId| Site::new(*node, mode, options.limited_keeper(*node));
         let sites: Vec<Site> = nodes.iter().map(site).collect();
         let ledger = if options.orders_requests() {
             Ledger::of_requests()
@@ -234,6 +236,7 @@ impl World {
             ledger,
             trees: Vec::new(),
             shown: SeenZxids::new(options.ensemble.is_none()),
+            admissions: Admissions::default(),
             ended: SortedSet::new(),
             asked_while_local: SortedSet::new(),
             refused_unknown: SortedSet::new(),

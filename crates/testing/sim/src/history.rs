@@ -38,8 +38,12 @@ impl World {
         let local_sessions = self.options.local_sessions() != keeper::LocalSessions::Off;
         let ttl_nodes = self.options.ttl_nodes;
         let may_enable_ttl_nodes = self.sites[0].keeper_config.owners.extended_types;
-        let config = ModelConfig { ttl_nodes, may_enable_ttl_nodes, local_sessions };
+        let limits = self.options.checked_limits();
+        let config = ModelConfig { ttl_nodes, may_enable_ttl_nodes, local_sessions, limits };
         self.reached.judged = sim_kit::checker::judge(&history, config)?;
+        if self.reached.judged.large_sessions > 0 {
+            self.reached.limits.insert("paths of a session", self.reached.judged.large_sessions);
+        }
         Ok(())
     }
 }

@@ -28,6 +28,7 @@ mod events;
 mod exploring;
 pub mod faults;
 mod gossip;
+mod greedy;
 mod history;
 pub mod ledger;
 mod lifecycle;
@@ -61,6 +62,7 @@ mod workload;
 pub use apps::{Apps, recipe_names};
 pub use command::{Arguments, SimulationKind};
 pub use ensemble::{Engine, Ensemble, OtherEngine, Udp};
+pub use greedy::Greedy;
 pub use manual::{ServerState, manual};
 pub use options::Options;
 pub use replay::Replay;
@@ -116,6 +118,7 @@ pub fn run(seed: u64, options: Options) -> Report {
 pub fn simulate(run: Run, options: Options) -> Report {
     let mut world = World::new(run, options);
     add_clients(&mut world);
+    world.add_greedy_clients();
     world.add_apps();
     let strikes: Vec<Time> = world.options.strikes().iter().map(|strike| strike.at).collect();
     if world.options.ensemble.is_none() {

@@ -17,7 +17,7 @@ use sorted::SortedMap;
 use std::sync::Arc;
 use std::time::Duration;
 use storage::journal::Identity;
-use storage::{RecoveryOptions, RestoreError, Restored, TxnLog};
+use storage::{RestoreError, Restored, TxnLog};
 use tree::Tree;
 
 /// The state that recovery read from the disk.
@@ -73,7 +73,7 @@ impl World {
 
     fn recover(&self, member: usize) -> Result<RecoveredState, node::RecoverError> {
         let site = &self.sites[member];
-        let (disk, dirs, options) = (&site.disk, &site.dirs, RecoveryOptions::default());
+        let (disk, dirs, options) = (&site.disk, &site.dirs, self.options.recovery());
         let tree = tree::Config { digest: true, owners: site.keeper_config.owners };
         let snapshot = self.snapshot_options();
         if self.options.ensemble.is_none() {
@@ -254,6 +254,12 @@ impl World {
         if self.options.orders_requests() {
             running.keep_transactions();
         }
+        if let Some(greedy) = &self.options.greedy {
+            running.set_write_limits(greedy.writes[member]);
+            if self.options.has_journal() {
+                running.limit_log(greedy.log_bytes);
+            }
+        }
         let site = &mut self.sites[member];
         if let (Some(ensemble), Some(files)) = (&self.options.ensemble, &self.files) {
             let lines = ensemble.file(&files.setup, site.node);
@@ -296,7 +302,7 @@ impl World {
     fn journal_files(&self, member: usize) -> JournalFiles<PoweredDisk> {
         let site = &self.sites[member];
         let (disk, dirs) = (site.disk.clone(), site.dirs.clone());
-        let read = RecoveryOptions::default().read;
+        let read = self.options.recovery().read;
         JournalFiles { disk, dirs, read, texts: None }
     }
 

@@ -3,6 +3,7 @@
 
 use crate::apps::Apps;
 use crate::ensemble::Ensemble;
+use crate::greedy::Greedy;
 use base::Rng;
 use sim_kit::Fault;
 use sim_kit::chance::log_uniform;
@@ -54,6 +55,8 @@ pub struct Options {
     pub ensemble: Option<Ensemble>,
     /// The clients that run recipes, if there are any.
     pub apps: Option<Apps>,
+    /// The small limits and the greedy clients, if the run has them.
+    pub greedy: Option<Greedy>,
 }
 
 impl Options {
@@ -89,6 +92,7 @@ impl Options {
             compression: rng.below(3) as u8,
             ensemble: None,
             apps: None,
+            greedy: None,
         }
     }
 

@@ -9,7 +9,6 @@ use node::{Input, Output, Recorder, SnapshotSender};
 use sim_kit::checker::Violation;
 use sim_kit::net::{self, LinkEvent, LinkNotice};
 use std::time::Duration;
-use storage::RecoveryOptions;
 use trace::view::MessageView;
 use trace::{Ensemble, Event as Happened, SyncMethod};
 
@@ -193,7 +192,7 @@ impl World {
         let Some(host) = &mut site.host else { return Ok(()) };
         let dirty = host.committing || host.journal.as_ref().is_some_and(Recorder::is_dirty);
         let Some(read) = host.reads.pop_front() else { return Ok(()) };
-        let options = RecoveryOptions::default();
+        let options = self.options.recovery();
         let input = match read {
             Read::State { .. } if dirty => {
                 host.reads.push_front(read);

@@ -22,6 +22,7 @@ pub struct Reached {
     pub skipped_snapshots: u64,
     pub snapshots: u64,
     pub snapshots_failed: u64,
+    pub snapshots_installed: u64,
     pub snapshot_steps_with_writes: u64,
     pub purged: u64,
     pub disk_failures: u64,
@@ -54,6 +55,8 @@ pub struct Reached {
     pub faults: SortedMap<Fault, u64>,
     /// The counters of the recipe programs.
     pub marks: SortedMap<&'static str, u64>,
+    /// How often each limit was reached.
+    pub limits: SortedMap<&'static str, u64>,
     pub judged: Counts,
     /// Why a standalone server refused to start on its corrupt disk. The refusal is correct and
     /// ends the run. This field is not carried over into the totals of several runs.
@@ -69,12 +72,16 @@ impl sim_kit::Counts for Reached {
         for (mark, count) in &other.marks {
             *self.marks.entry(mark).or_default() += count;
         }
+        for (limit, count) in &other.limits {
+            *self.limits.entry(limit).or_default() += count;
+        }
         sim_kit::add_fields!(self, other: simulated runs events starts power_losses kills
             crashes_at_boundaries torn_tails replayed skipped_snapshots snapshots snapshots_failed
             snapshot_steps_with_writes purged disk_failures sessions renewals refusals reconnects
             refused_starts elections epochs leaders joined diffs truncs snaps reloads log_reads dials
             datagrams ended linearizable_reads read_only_sessions void_reads upgrades
-            settings_changed withdrawals abandoned replaced_disks begun_in_memory);
+            settings_changed withdrawals abandoned replaced_disks begun_in_memory
+            snapshots_installed);
     }
 }
 
@@ -101,11 +108,12 @@ impl fmt::Display for Reached {
              replayed {replayed}, observers started in memory {begun_in_memory}"
         )?;
         let Reached { snapshots, snapshots_failed, skipped_snapshots, .. } = self;
-        let Reached { snapshot_steps_with_writes, purged, .. } = self;
+        let Reached { snapshot_steps_with_writes, snapshots_installed, purged, .. } = self;
         writeln!(
             f,
             "snapshots {snapshots} (failed {snapshots_failed}, skipped {skipped_snapshots}, steps \
-             beside writes {snapshot_steps_with_writes}), files purged {purged}"
+             beside writes {snapshot_steps_with_writes}, from other members \
+             {snapshots_installed}), files purged {purged}"
         )?;
         let Reached { sessions, renewals, refusals, reconnects, upgrades, abandoned, .. } = self;
         let Reached { linearizable_reads, read_only_sessions, void_reads, .. } = self;
@@ -122,6 +130,9 @@ impl fmt::Display for Reached {
             writeln!(f, "{judged:?}")?;
         } else {
             writeln!(f, "recipes: {}", list(&self.marks))?;
+        }
+        if !self.limits.is_empty() {
+            writeln!(f, "limits reached: {}", list(&self.limits))?;
         }
         if let Some(why) = &self.refusal {
             writeln!(f, "start refused: {why}")?;

@@ -181,10 +181,13 @@ impl World {
         step: impl FnOnce(&mut Host, Time, &mut Vec<Output>),
     ) -> Step {
         let mut out = Vec::new();
-        let now = self.local(member);
+        let (now, fill) = (self.local(member), self.fill(member));
         let Some(host) = &mut self.sites[member].host else { return Ok(()) };
         step(host, now, &mut out);
         let executed = host.member.take_transactions();
+        if let Some(before) = fill {
+            self.check_limits(member, before, &out)?;
+        }
         self.sites[member].installs(&out);
         self.executed(member, &executed)?;
         self.check_gate(member)?;
@@ -337,6 +340,7 @@ impl World {
                 Ok(None) => {
                     site.has_done(&self.ledger, done);
                     if let Done::Installed(_) = done {
+                        self.reached.snapshots_installed += 1;
                         let behind = site.votes_after_state();
                         self.logged(member, behind)?;
                         let site = &mut self.sites[member];
@@ -388,6 +392,7 @@ impl World {
         self.show(|| format!("{commit:x?}"));
         self.show_transaction(self.ledger.key(term, at), record);
         self.check_ttls(record)?;
+        self.check_admitted(&commit, record.len())?;
         if let Work::Open { .. } = commit.work {
             self.heard.insert(commit.session, self.now);
         }

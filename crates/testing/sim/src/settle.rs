@@ -128,7 +128,11 @@ impl World {
         self.check_synced_followers()?;
         let has_abandoned_sessions = self.has_abandoned_sessions()?;
         let quiet = self.links.values().all(|link| {
-            link.in_flight == 0 || !link.client_up || !self.core.contains(&link.member)
+            // A server may have closed the connection because of a limit. Its client must notice.
+            let is_closing = self.options.greedy.is_some() && !link.server_up;
+            link.in_flight == 0 && !is_closing
+                || !link.client_up
+                || !self.core.contains(&link.member)
         });
         let idle = self.required().iter().all(|member| {
             let site = &self.sites[*member];

@@ -15,6 +15,7 @@ pub(crate) struct Simulator {
     pub(crate) what: SimulationKind,
     pub(crate) engine: EngineKind,
     pub(crate) damage: bool,
+    pub(crate) greedy: bool,
     pub(crate) recipe: Option<String>,
     pub(crate) protocol: commits::Name,
 }
@@ -36,12 +37,17 @@ impl Simulator {
     pub(crate) fn with<U: Use>(&self, user: U) -> Option<U::Output> {
         let engine = self.engine;
         let summary = |runs: u64, failed: usize| format!("{runs} seeds, {failed} failed");
+        let limited = |options: Options, seed| {
+            if self.greedy { options.with_greedy_clients(seed) } else { options }
+        };
         Some(match self.what {
-            SimulationKind::Standalone => servers(user, &options),
+            SimulationKind::Standalone => servers(user, &|seed| limited(options(seed), seed)),
             SimulationKind::Members if self.damage && engine == EngineKind::Zab => {
-                servers(user, &members_damaged)
+                servers(user, &|seed| limited(members_damaged(seed), seed))
             }
-            SimulationKind::Members => servers(user, &|seed| members_over(engine, seed)),
+            SimulationKind::Members => {
+                servers(user, &|seed| limited(members_over(engine, seed), seed))
+            }
             SimulationKind::Recipes => {
                 servers(user, &|seed| recipes(seed, engine, self.recipe.as_deref()))
             }

@@ -8,6 +8,7 @@ mod epochs;
 #[expect(dead_code, reason = "its own simulator needs more of it than a member does")]
 #[path = "../../protocol-sim/tests/engines/fixed.rs"]
 mod fixed;
+mod greedy;
 mod ledger;
 mod members;
 mod operations;

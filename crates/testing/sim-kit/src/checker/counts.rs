@@ -30,6 +30,8 @@ pub struct Counts {
     pub local_writes: u64,
     /// Writes that got a reply without a transaction, for example a rejection after a disk failure.
     pub answered_outside: u64,
+    /// Ended sessions whose ephemeral paths together exceeded the limit for a transaction.
+    pub large_sessions: u64,
 }
 
 impl Counts {
@@ -38,6 +40,6 @@ impl Counts {
         self.events.iter_mut().zip(other.events).for_each(|(sum, more)| *sum += more);
         crate::add_fields!(self, other: commits refused_writes write_replies reads multis
             failed_multis sequential missed_events set_watches expired closed reaped unknown_done
-            trees reconfigured not_reconfigured local_writes answered_outside);
+            trees reconfigured not_reconfigured local_writes answered_outside large_sessions);
     }
 }

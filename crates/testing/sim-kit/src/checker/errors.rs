@@ -20,10 +20,22 @@ pub(crate) const SESSION_MOVED: i32 = -118;
 pub(crate) const NOT_READ_ONLY: i32 = -119;
 pub(crate) const EPHEMERAL_ON_LOCAL_SESSION: i32 = -120;
 pub(crate) const NO_WATCHER: i32 = -121;
+pub(crate) const QUOTA_EXCEEDED: i32 = -125;
+pub(crate) const THROTTLED: i32 = -127;
 /// The error that a server returns for writes after its disk has failed.
 pub(crate) const SYSTEM_ERROR: i32 = -1;
 /// The error code for each operation that comes after the failed operation in a multi.
 pub(crate) const NOT_REACHED: i32 = -2;
+
+/// The results of a multi of `count` operations, of which the one at `index` fails with `code`.
+pub(crate) fn failed_multi(count: usize, index: usize, code: i32) -> Vec<Part> {
+    let failed = |i: usize| match i.cmp(&index) {
+        std::cmp::Ordering::Less => 0,
+        std::cmp::Ordering::Equal => code,
+        std::cmp::Ordering::Greater => NOT_REACHED,
+    };
+    (0..count).map(|i| Part::Failed(failed(i))).collect()
+}
 
 /// The error that a transaction must record. For a multi, this is the error of the failed
 /// operation.

@@ -12,7 +12,7 @@ use crate::checker::errors::{
     EPHEMERAL_ON_LOCAL_SESSION, NOT_READ_ONLY, SESSION_EXPIRED, SESSION_MOVED, SYSTEM_ERROR,
     UNIMPLEMENTED, error_of,
 };
-use crate::checker::model::{Change, Model, ModelConfig, permits, split};
+use crate::checker::model::{Change, EventKind, Model, ModelConfig, permits, split};
 use crate::checker::reads::Reader;
 use crate::checker::record::{
     Body, Commit, Connection, Fate, Frame, History, Op, Request, Violation, Work, perms,
@@ -180,6 +180,13 @@ impl<'a> HistoryChecker<'a> {
             Work::ReapFailed { .. } | Work::Lead => {}
             Work::Asked { err } => answer = Some(self.asked(commit, *err, &mut changes)?),
         }
+        if let Some(limits) = self.model.config.limits
+            && !self.model.sessions.contains_key(&session)
+        {
+            let deleted = changes.iter().filter(|change| change.kind == EventKind::Deleted);
+            let size: usize = deleted.map(|change| change.path.len()).sum();
+            self.counts.large_sessions += u64::from(size > limits.transaction_bytes);
+        }
         Ok(Effect { changes, answer })
     }
 
@@ -219,6 +226,8 @@ impl<'a> HistoryChecker<'a> {
         let at = Context { zxid, time, session, local, ids: &connection.ids };
         let outcome = if let Op::Reconfig(change) = op {
             self.model.reconfigure(change, at, err, changes)
+        } else if let Some(refusal) = self.refusal(connection, (xid, op), at, err) {
+            refusal
         } else {
             self.model.write_or_enable(op, at, err, changes)
         };
@@ -241,6 +250,25 @@ impl<'a> HistoryChecker<'a> {
             self.number(&outcome)?;
         }
         Ok((lane, index, outcome))
+    }
+
+    /// The outcome of a write whose logged error `err` comes from a limit. Such a write has no
+    /// effect.
+    fn refusal(
+        &self,
+        connection: &Connection,
+        (xid, op): (i32, &Op),
+        at: Context<'_>,
+        err: i32,
+    ) -> Option<Outcome> {
+        let limits = self.model.config.limits.filter(|limits| limits.logs_refusals && err != 0)?;
+        if self.model.check_session(at).is_ok() {
+            return limits.refused_write(connection, (xid, op), err);
+        }
+        // A refused write fails because its session has ended, even if it also asks for a TTL.
+        let first = if let Op::Multi(parts) = op { parts.first()? } else { op };
+        let has_ttl = matches!(first, Op::Create { mode, .. } if mode.ttl_ms.is_some());
+        (err == SESSION_EXPIRED && has_ttl).then_some(Err(err))
     }
 
     /// Whether the session may have moved to another connection before this transaction was logged.

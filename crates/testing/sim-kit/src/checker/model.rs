@@ -2,6 +2,7 @@
 //! review.
 
 use crate::checker::configuration::{CONFIG_PATH, Configuration};
+use crate::checker::limits::Limits;
 use crate::checker::record::{Acl, SeenTree, Stat, perms};
 use sorted::{SortedMap, SortedSet};
 
@@ -17,6 +18,8 @@ pub struct ModelConfig {
     /// Whether there may be local sessions. A local session is known only to the server that its
     /// client is connected to, so no transaction opens or closes it.
     pub local_sessions: bool,
+    /// The limits because of which servers may refuse requests; `None` if no request reaches one.
+    pub limits: Option<Limits>,
 }
 
 /// The kind of a znode, which determines its lifetime.

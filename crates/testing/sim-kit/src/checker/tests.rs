@@ -2,8 +2,8 @@
 //! one way.
 
 use crate::checker::{
-    Acl, Body, Commit, Connection, Fate, Frame, History, Mode, ModelConfig, Op, Request, Stat,
-    Work, judge,
+    Acl, Body, Commit, Connection, Fate, Frame, History, Limits, Mode, ModelConfig, Op, Part,
+    Request, Stat, Work, judge,
 };
 
 const S: i64 = 7;
@@ -210,4 +210,73 @@ fn local_session_opens_and_closes_without_a_transaction() {
         h.connections[0].read_only = true;
     };
     assert_eq!(local(read_only), "right");
+}
+
+const LIMITS: Limits = Limits {
+    transaction_bytes: 1000,
+    acl_bytes: 100,
+    watch_bytes: 1000,
+    reply_bytes: 1000,
+    logs_refusals: true,
+};
+
+/// Checks a history with one request, which gets this error and body. If `logged` holds an error, a
+/// transaction with that error exists for the request.
+fn limited(
+    limits: Option<Limits>,
+    op: &Op,
+    came: (i32, Body),
+    logged: Option<i32>,
+) -> &'static str {
+    let (zxid, (err, body)) = (1 + i64::from(logged.is_some()), came);
+    let frames = vec![Frame::Reply { xid: 1, zxid, err, body }];
+    let mut history = history_of(std::slice::from_ref(op), 0, frames, Fate::Whole);
+    history.commits.push(commit(1, 0, Work::Open { timeout_ms: 100 }));
+    history.commits.extend(logged.map(|err| commit(2, 1, Work::Asked { err })));
+    let config = ModelConfig { limits, ..ModelConfig::default() };
+    judge(&history, config).err().map_or("right", |violation| violation.rule)
+}
+
+#[test]
+fn only_a_write_that_can_reach_a_limit_may_be_refused() {
+    let refused = |op: &Op, err| limited(Some(LIMITS), op, (err, Body::Empty), Some(err));
+    let (small, large) =
+        (create("/a", Mode::default()), create(&"/a".repeat(500), Mode::default()));
+    assert_eq!((refused(&small, -125), refused(&large, -8)), ("right", "right"));
+    for err in [-8, -114, -127] {
+        assert_eq!(refused(&small, err), "order.error", "{err}");
+    }
+    assert_eq!(refused(&Op::Delete { path: "/a".into(), version: -1 }, -125), "order.error");
+    assert_eq!(refused(&Op::Close, -125), "order.error");
+    assert_eq!(limited(None, &small, (-125, Body::Empty), Some(-125)), "order.error");
+}
+
+#[test]
+fn refusal_is_logged_unless_the_engine_orders_requests() {
+    let (op, unlogged) = (create("/a", Mode::default()), Limits { logs_refusals: false, ..LIMITS });
+    let refused = |limits, logged| limited(Some(limits), &op, (-125, Body::Empty), logged);
+    assert_eq!(refused(LIMITS, None), "write.uncommitted");
+    assert_eq!(refused(unlogged, None), "right");
+    assert_eq!(refused(unlogged, Some(-125)), "order.error");
+}
+
+#[test]
+fn refused_multi_names_an_operation_that_can_reach_the_limit() {
+    let delete = Op::Delete { path: "/a".into(), version: -1 };
+    let op = Op::Multi(vec![create("/a", Mode::default()), delete]);
+    let refused = |came| limited(Some(LIMITS), &op, came, Some(-125));
+    let parts = |codes: [i32; 2]| (0, Body::Parts(codes.map(Part::Failed).to_vec()));
+    assert_eq!(refused(parts([-125, -2])), "right");
+    assert_eq!(refused(parts([0, -125])), "order.error");
+    assert_eq!(refused((-125, Body::Empty)), "reply.wrong");
+}
+
+#[test]
+fn read_is_refused_exactly_if_it_exceeds_a_limit() {
+    let read = |op: &Op, err| limited(Some(LIMITS), op, (err, Body::Empty), None);
+    let watch = |length| Op::Exists { path: "/a".repeat(length), watch: true };
+    assert_eq!((read(&watch(1), -101), read(&watch(1), -125)), ("right", "reply.wrong"));
+    assert_eq!((read(&watch(500), -101), read(&watch(500), -125)), ("reply.wrong", "right"));
+    let gets = |count| Op::MultiRead(vec![Op::GetData { path: "/".into(), watch: false }; count]);
+    assert_eq!((read(&gets(2), -5), read(&gets(20), -5)), ("reply.wrong", "right"));
 }

@@ -19,13 +19,19 @@ impl Set {
 
 /// The watches of a connection, split as in ZooKeeper: data and existence watches, and child
 /// watches.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Watches {
     data: SortedMap<String, Set>,
     child: SortedMap<String, Set>,
 }
 
 impl Watches {
+    /// The memory that counts toward the connection's limit.
+    pub(crate) fn bytes(&self) -> usize {
+        let set = self.data.iter().chain(self.child.iter()).filter(|(_, set)| !set.is_empty());
+        set.map(|(path, _)| path.len() + WATCH_BYTES).sum()
+    }
+
     pub(crate) fn once_data(&mut self, path: &str) {
         self.data.entry(path.into()).or_default().once = true;
     }
@@ -109,3 +115,6 @@ fn hit(map: &mut SortedMap<String, Set>, path: &str) -> bool {
     set.once = false;
     is_hit
 }
+
+/// What a watched path counts toward the limit, besides its length.
+pub(crate) const WATCH_BYTES: usize = 176;

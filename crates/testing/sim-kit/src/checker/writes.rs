@@ -113,12 +113,7 @@ impl Model {
                 Err(code) => {
                     self.nodes = before;
                     changes.truncate(changes_before);
-                    let failed = |i: usize| match i.cmp(&index) {
-                        std::cmp::Ordering::Less => 0,
-                        std::cmp::Ordering::Equal => code,
-                        std::cmp::Ordering::Greater => NOT_REACHED,
-                    };
-                    return (0..parts.len()).map(|i| Part::Failed(failed(i))).collect();
+                    return failed_multi(parts.len(), index, code);
                 }
             }
         }
@@ -266,7 +261,7 @@ fn expect_version(current: i32, expected: i32) -> Result<(), i32> {
 
 /// The ACL as the server stores it: without duplicate entries, and with each `auth` entry replaced
 /// by one entry for each of the client's authenticated digest identities.
-fn fixed(acl: &[Acl], ids: &[(String, String)]) -> Result<Vec<Acl>, i32> {
+pub(crate) fn fixed(acl: &[Acl], ids: &[(String, String)]) -> Result<Vec<Acl>, i32> {
     let mut list = Vec::new();
     let mut seen: Vec<&Acl> = Vec::new();
     for entry in acl {

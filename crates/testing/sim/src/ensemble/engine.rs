@@ -59,6 +59,10 @@ impl Options {
                 // Use a longer timeout: the token must visit all members, and one hop may take a
                 // tenth of the election timeout.
                 config.engine.timing = totem::Timing::of(limits.election_timeout * 5);
+                if let Some(greedy) = &self.greedy {
+                    // Over TCP, each of the ring's datagrams must fit a frame.
+                    config.engine.sizes.datagram = greedy.field_size_max;
+                }
                 if let Some(udp) = ensemble.udp.filter(|udp| udp.except != Some(node)) {
                     config.engine.use_udp(udp.has_group.then(|| GROUP.to_owned()));
                 }

@@ -236,12 +236,17 @@ impl Simulation {
 const UPGRADE_AGENTS: &str = ".ci/previous-release && interop/registry/agents-upgrade \"$QUORATE_BIN\" \
     \"${QUORATE_CACHE:-$HOME/.cache/quorate}/previous-release/quorate\"";
 
-const SIMULATIONS: [Simulation; 16] = [
+const SIMULATIONS: [Simulation; 21] = [
     Simulation { name: "standalone", command: "standalone --quiet", seeds: 400 },
     Simulation { name: "members", command: "members", seeds: 1000 },
     Simulation { name: "members-totem", command: "members --engine totem", seeds: 1000 },
     Simulation { name: "members-raft", command: "members --engine raft", seeds: 200 },
     Simulation { name: "members-paxos", command: "members --engine paxos", seeds: 300 },
+    Simulation { name: "greedy-standalone", command: "standalone --greedy", seeds: 160 },
+    Simulation { name: "greedy", command: "members --greedy", seeds: 160 },
+    Simulation { name: "greedy-totem", command: "members --greedy --engine totem", seeds: 120 },
+    Simulation { name: "greedy-raft", command: "members --greedy --engine raft", seeds: 80 },
+    Simulation { name: "greedy-paxos", command: "members --greedy --engine paxos", seeds: 80 },
     Simulation { name: "recipes", command: "recipes", seeds: 600 },
     Simulation { name: "recipes-raft", command: "recipes --engine raft", seeds: 200 },
     Simulation { name: "recipes-paxos", command: "recipes --engine paxos", seeds: 150 },

@@ -2,7 +2,7 @@
 
 use super::{
     Body, Change, Counts, EPHEMERAL_ON_LOCAL_SESSION, Effect, Fate, Frame, Lane, Model,
-    NOT_READ_ONLY, Op, Outcome, Reader, Request, SYSTEM_ERROR, Violation, permits, perms,
+    NOT_READ_ONLY, Op, Outcome, Reader, Request, SYSTEM_ERROR, Violation, error_of, permits, perms,
 };
 
 impl Lane<'_> {
@@ -105,7 +105,10 @@ impl Lane<'_> {
                 return Err(self.violation("session.back", at, format!("{:?}", frames[made_up])));
             }
             if asked.op.is_write() {
-                if !self.is_answered_outside(asked, *err, model) {
+                if let Some(refusal) = self.unlogged_refusal(asked, &frames[made_up], model) {
+                    // The server has not ordered this write, so it may not know the latest zxid.
+                    self.compare_reply(at, asked, &refusal, &frames[made_up])?;
+                } else if !self.is_answered_outside(asked, *err, model) {
                     let what = format!(
                         "no transaction exists for the reply {:?} to {:?}",
                         frames[made_up], asked.op
@@ -119,6 +122,15 @@ impl Lane<'_> {
             self.next_frame += made_up + 1;
             self.next_request += 1;
         }
+    }
+
+    /// The outcome of a write that the client's server has refused because of a limit, if `came` is
+    /// such a refusal and servers do not log those.
+    fn unlogged_refusal(&self, asked: &Request, came: &Frame, model: &Model) -> Option<Outcome> {
+        let limits = model.config.limits.filter(|limits| !limits.logs_refusals)?;
+        let Frame::Reply { err, body, .. } = came else { return None };
+        let err = if *err == 0 { error_of(&Ok(body.clone())) } else { *err };
+        limits.refused_write(self.connection, (asked.xid, &asked.op), err)
     }
 
     /// Whether a write may get this reply without a corresponding transaction.
@@ -182,6 +194,11 @@ impl Lane<'_> {
         let is_sync = matches!(asked.op, Op::Sync { .. });
         let outcome = if is_sync && self.connection.read_only {
             Err(NOT_READ_ONLY)
+        } else if let (Some(limits), Frame::Reply { err, .. }) =
+            (model.config.limits, &frames[made_up])
+        {
+            let read = |watches: &mut _| model.read(&asked.op, who, watches);
+            limits.read(&asked.op, *err, &mut self.watches, read)
         } else {
             model.read(&asked.op, who, &mut self.watches)
         };
@@ -199,6 +216,16 @@ impl Lane<'_> {
             let what = format!("{:?} must see at least zxid {:#x}", asked.op, asked.told);
             return Err(self.violation("stale", at, what));
         }
+        self.compare_reply(at, asked, expected, came)
+    }
+
+    fn compare_reply(
+        &self,
+        at: i64,
+        asked: &Request,
+        expected: &Outcome,
+        came: &Frame,
+    ) -> Result<(), Violation> {
         let (err, body) = match expected {
             Ok(body) => (0, body),
             Err(code) => (*code, &Body::Empty),

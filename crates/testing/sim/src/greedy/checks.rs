@@ -1,0 +1,143 @@
+//! Checks the limits against the state of the members, and counts how often each is reached.
+//!
+//! Invariants: no record is larger than its readers accept; the tree exceeds its limit only by the
+//! writes that were in flight when it became full; an ordinary client is refused for the tree's size
+//! only while the tree is full; no session has more ephemeral znodes than its limit allows.
+
+use crate::events::{Step, World};
+use crate::server::Host;
+use base::Time;
+use keeper::Limit;
+use node::Output;
+use sim_kit::checker::{Commit, Op, Violation, Work};
+use sorted::{SortedMap, SortedSet};
+use trace::{Ensemble, Event, Notice};
+
+/// What the checks remember between steps.
+#[derive(Default)]
+pub(crate) struct Admissions {
+    /// When a member that admits writes may last have had room in its tree.
+    room_at: Time,
+    /// When each write that must grow the tree was sent, by its session and xid.
+    growing: SortedMap<(i64, i32), Time>,
+    /// The sessions of greedy clients that have sent a request.
+    greedy_sessions: SortedSet<i64>,
+}
+
+impl Admissions {
+    /// Records a request that a greedy client sends.
+    pub(crate) fn sent(&mut self, session: i64, (xid, op): &(i32, Op), now: Time) {
+        self.greedy_sessions.insert(session);
+        let parts = if let Op::Multi(parts) = op { parts } else { std::slice::from_ref(op) };
+        let is_new = |op: &Op| matches!(op, Op::Create { mode, .. } if mode.sequential);
+        if !parts.is_empty() && parts.iter().all(is_new) {
+            self.growing.insert((session, *xid), now);
+        }
+    }
+}
+
+/// The state of a member that decides about writes.
+#[derive(Clone, Copy)]
+pub(crate) struct Fill {
+    admits: bool,
+    tree_bytes: usize,
+    zxid: i64,
+    is_log_full: bool,
+}
+
+impl World {
+    /// The member's state before or after a step; `None` in a run without limits.
+    pub(crate) fn fill(&self, member: usize) -> Option<Fill> {
+        self.options.greedy.as_ref()?;
+        let site = &self.sites[member];
+        let host = site.host.as_ref()?;
+        Some(Fill {
+            admits: site.leads() || self.options.orders_requests(),
+            tree_bytes: host.shared.0.borrow().tree.memory(),
+            zxid: host.last(),
+            is_log_full: host.member.is_log_full(),
+        })
+    }
+
+    /// Checks one step of a member, which began in the state `before` and produced `out`.
+    pub(crate) fn check_limits(&mut self, member: usize, before: Fill, out: &[Output]) -> Step {
+        let (Some(after), Some(greedy)) = (self.fill(member), &self.options.greedy) else {
+            return Ok(());
+        };
+        // Between two transactions of one step, the tree's size may differ from that at both ends.
+        let is_unknown = after.zxid.abs_diff(before.zxid) > 1;
+        let bytes_max = greedy.writes[member].tree_bytes;
+        let had_room = is_unknown || before.tree_bytes.min(after.tree_bytes) < bytes_max;
+        let was_full = is_unknown || before.tree_bytes.max(after.tree_bytes) >= bytes_max;
+        if had_room && (before.admits || after.admits) {
+            self.admissions.room_at = self.now;
+        }
+        if after.is_log_full && !before.is_log_full {
+            self.reach("log");
+        }
+        for output in out {
+            let Output::Event(Event::Ensemble(Ensemble::Notice(notice))) = output else { continue };
+            let Notice::WriteRefused { session, limit, .. } = notice else { continue };
+            self.reach(limit);
+            // The large writes of greedy clients also count the estimates of the writes in flight.
+            let is_small = !self.admissions.greedy_sessions.contains(&session.0);
+            if *limit == "quorate.maxTreeBytes" && is_small && !was_full {
+                let what = format!("{session} was refused at {} bytes", after.tree_bytes);
+                return Err(Violation::new("limit.early", what));
+            }
+        }
+        if after.zxid == before.zxid { Ok(()) } else { self.check_ephemerals(member) }
+    }
+
+    fn check_ephemerals(&self, member: usize) -> Step {
+        let (Some(Host { shared, .. }), Some(greedy)) =
+            (&self.sites[member].host, &self.options.greedy)
+        else {
+            return Ok(());
+        };
+        let highest = greedy.writes.iter().map(|limits| limits.session_ephemeral_bytes).max();
+        // Without a leader, a session that moves can have writes in flight on two members.
+        let bytes_max = highest.unwrap_or(0) * if self.options.orders_requests() { 2 } else { 1 };
+        let tree = &shared.0.borrow().tree;
+        for (session, _) in tree.sessions() {
+            let usage = tree.ephemeral_usage(session);
+            if usage.bytes + usage.count * tree::NODE_MEMORY > bytes_max {
+                let what = format!("{session} has {usage:?}, the limit is {bytes_max} bytes");
+                return Err(Violation::new("limit.ephemerals", what));
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks a transaction of `size` bytes that no member had logged before.
+    pub(crate) fn check_admitted(&mut self, commit: &Commit, size: usize) -> Step {
+        let Some(greedy) = &self.options.greedy else { return Ok(()) };
+        let Commit { zxid, session, xid, .. } = *commit;
+        if size > greedy.field_size_max {
+            let what =
+                format!("{zxid:#x} has {size} bytes, readers take {}", greedy.field_size_max);
+            return Err(Violation::new("limit.record", what));
+        }
+        let sent_at = self.admissions.growing.remove(&(session, xid));
+        if commit.work == (Work::Asked { err: 0 }) && sent_at > Some(self.admissions.room_at) {
+            let what = format!("{zxid:#x} grows a tree that was full before the write was sent");
+            return Err(Violation::new("limit.tree", what));
+        }
+        Ok(())
+    }
+
+    /// Counts that a connection has reached one of its limits.
+    pub(crate) fn reach_on_connection(&mut self, limit: Limit) {
+        self.reach(match limit {
+            Limit::Watches | Limit::TotalWatches => "watches",
+            Limit::Reply => "reply",
+            Limit::Output | Limit::TotalBuffers => "output",
+            Limit::Identities => "identities",
+            Limit::IdentityBytes => "identity bytes",
+        });
+    }
+
+    pub(crate) fn reach(&mut self, limit: &'static str) {
+        *self.reached.limits.entry(limit).or_default() += 1;
+    }
+}
