@@ -144,6 +144,9 @@ impl<'a> Acls<'a> {
     pub fn decode(reader: &mut Reader<'a>) -> Result<Option<Acls<'a>>, Error> {
         let Some(count) = reader.count(ACL_SIZE_MIN)? else { return Ok(None) };
         let start = reader.rest();
+        if count == 1 && start.starts_with(Acls::OPEN.bytes) {
+            return reader.take(Acls::OPEN.bytes.len()).map(|_| Some(Acls::OPEN));
+        }
         for _ in 0..count {
             reader.int()?;
             reader.buffer()?;

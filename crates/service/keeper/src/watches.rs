@@ -312,12 +312,12 @@ impl Manager {
     }
 
     fn leave(&mut self, connection: ConnectionId, path: &str) {
-        if let Some(set) = self.connections.get_mut(&connection) {
+        let Some(set) = self.connections.get_mut(&connection) else { return };
+        if set.paths.len() == 1 {
+            self.connections.remove(&connection);
+        } else {
             set.paths.remove(path);
             set.path_bytes -= path.len();
-            if set.paths.is_empty() {
-                self.connections.remove(&connection);
-            }
         }
     }
 

@@ -90,6 +90,9 @@ impl Tree {
         on_change: &mut impl FnMut(Change<'_>),
     ) {
         self.sessions.remove(&session);
+        if self.ephemeral_usage(session).count == 0 {
+            return;
+        }
         let paths: Vec<String> = self.ephemerals(session).collect();
         for path in paths {
             if let Some(node) = self.nodes.find(&path) {
@@ -380,7 +383,8 @@ impl Tree {
     ) {
         let (session, zxid) = (SessionId(header.client_id), Zxid(header.zxid));
         let listed = || paths.iter().flat_map(|paths| paths.iter());
-        if listed().count() < self.ephemeral_usage(session).count {
+        let owned = self.ephemeral_usage(session).count;
+        if owned > 0 && listed().count() < owned {
             // The list was shortened. Watchers still get their events in the order of the paths.
             self.kill_session(session, zxid, on_change);
         }

@@ -131,6 +131,9 @@ impl Asker<'_> {
     }
 
     fn may(&self, desk: &Desk<'_>, node: NodeIndex, perms: i32) -> Outcome {
+        if desk.tree.is_open(node) {
+            return Ok(());
+        }
         let acl = desk.tree.acl(node);
         self.charge((acl.map_or(0, <[Acl]>::len) + self.ids.len()) * ACL_WORK);
         if desk.config.auth.permits(acl, self.ids, perms) { Ok(()) } else { Err(ErrorCode::NoAuth) }

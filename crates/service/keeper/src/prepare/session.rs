@@ -31,8 +31,12 @@ impl Preparation<'_> {
     /// The session's ephemeral znodes once all pending changes are applied, with siblings in name
     /// order.
     fn ephemerals(&self) -> Vec<String> {
-        let mut paths: Vec<String> = self.tree.ephemerals(self.session).collect();
-        paths.extend(self.changes.ephemerals_created(self.session).map(str::to_owned));
+        let mut paths: Vec<String> =
+            self.changes.ephemerals_created(self.session).map(str::to_owned).collect();
+        if paths.is_empty() && self.tree.ephemeral_usage(self.session).count == 0 {
+            return paths;
+        }
+        paths.extend(self.tree.ephemerals(self.session));
         // A pending change may delete the znode, or replace it with one that has another owner.
         paths.retain(|path| {
             self.changes.pending(path).is_none_or(|node| {
