@@ -174,7 +174,7 @@ impl Asker<'_> {
     fn put_names<S: AsRef<str>>(&self, names: &[S], out: &mut Vec<u8>) -> Outcome {
         let size: usize = names.iter().map(|name| LENGTH_SIZE + name.as_ref().len()).sum();
         if size > self.reply_bytes_max {
-            return Err(self.too_large(names.len() * size_of::<S>()));
+            return Err(self.too_large(size_of_val(names)));
         }
         put_int(out, count(names.len()));
         names.iter().for_each(|name| put_string(out, name.as_ref()));

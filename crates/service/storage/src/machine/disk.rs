@@ -103,12 +103,8 @@ impl Disk for StdDisk {
 /// Keeps a failed sync from passing for a full disk. A write that finds no space leaves the rest of
 /// the file intact, but after a failed sync the kernel may have dropped written pages.
 pub(super) fn sync_error(error: io::Error) -> io::Error {
-    match error.kind() {
-        io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => {
-            io::Error::other(format!("fsync failed: {error}"))
-        }
-        _ => error,
-    }
+    let is_full = matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
+    if is_full { io::Error::other(format!("fsync failed: {error}")) } else { error }
 }
 
 /// Opens a file. If the open file limit is reached, retries, because a connection that is closing

@@ -41,7 +41,7 @@ pub(crate) async fn act(
         let arguments = arguments.ok_or_else(|| invalid("the body must be JSON, up to 4 KiB"))?;
         let (handle, remote) = (site.subject.handle(), asker.as_ref().and_then(Requester::remote));
         let (handle, remote) = handle.zip(remote).ok_or_else(|| failed(NOT_SERVING.to_owned()))?;
-        action(&handle, remote, &arguments)
+        action(handle, remote, &arguments)
     });
     match outcome.await {
         Ok(fields) => Answer::new(command, object(fields)).into_response(),
