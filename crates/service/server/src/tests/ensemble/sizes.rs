@@ -56,6 +56,8 @@ fn standalone_server_starts_on_a_record_above_its_limit() {
 fn zab_member_gets_a_snapshot_instead_of_a_record_above_its_limit() {
     let mut ensemble = Ensemble::start(&[LARGE_RECORDS]);
     let (leader, [lagging, other]) = ensemble.await_all();
+    // A member with an empty log would get a snapshot anyway.
+    assert_eq!(Client::open(ensemble.members[lagging].address).create("/first", b""), 0);
     ensemble.stop(lagging);
     end_a_large_session(ensemble.members[leader].address);
     ensemble.stop(other);
