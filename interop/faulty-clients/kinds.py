@@ -1,6 +1,6 @@
 """The kinds of faulty client. Each sends only well-formed requests, and accepts any refusal or disconnection.
 
-All their znodes are /faulty/GROUP/LEAF, and a group is small enough to be listed and deleted in one request.
+All znodes that they leave are /faulty/GROUP/LEAF, and a group is small enough to be listed and deleted in one request.
 The amounts are chosen to exhaust a server that has 400 MB and no limits.
 """
 
@@ -129,6 +129,30 @@ def restore_large_acls(client: Client) -> None:
         client.outcomes[f"HTTP {admin.getresponse().status}"] += 1
 
 
+def fragmentation(client: Client) -> None:
+    """Fills the tree, deletes nine of ten znodes, and fills it again with larger ones."""
+    session = client.connect(FOLLOWER)
+    for size in (1000, 10_000, 100_000, 900_000):
+        data, paths = bytes(size), client.new_paths(115_000_000 // (size + 150))
+        client.run(session, (wire.create(path, data) for path in paths), depth=200)
+        client.run(session, (wire.delete(path) for n, path in enumerate(paths) if n % 10))
+
+
+def long_namespaces(client: Client) -> None:
+    """The first component of a path is the key of some metrics."""
+    paths = (f"/{n:0200000}" for n in range(500))
+    requests = (request(path) for path in paths for request in (wire.create, wire.get_data, wire.delete))
+    client.run(client.connect(FOLLOWER), requests, depth=30)
+
+
+def large_writes_to_a_large_tree(client: Client) -> None:
+    """Leaves a long log after the last snapshot, which the members must replay at their restart."""
+    data, session = bytes(500_000), client.connect(FOLLOWER)
+    paths = client.new_paths(240)
+    client.run(session, (wire.create(path, data) for path in paths), depth=10)
+    client.run(session, (wire.set_data(paths[0], data) for _ in range(700)), depth=10)
+
+
 def large_znodes(client: Client) -> None:
     data = bytes(200_000)
     client.run(client.connect(FOLLOWER), (wire.create(path, data) for path in client.new_paths(2000)), depth=100)
@@ -254,6 +278,9 @@ KINDS = {
     # Memory.
     "large-znodes": Kind(large_znodes, fills_tree=True),
     "small-znodes": Kind(lambda client: create_small_znodes(client, 2_000_000), fills_tree=True),
+    "fragmentation": Kind(fragmentation),
+    "long-namespaces": Kind(long_namespaces),
+    "long-log": Kind(large_writes_to_a_large_tree),
     "watches": Kind(watches),
     "unread-responses": Kind(unread_responses, create_large_znode),
     "unread-events": Kind(unread_events),

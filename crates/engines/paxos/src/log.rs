@@ -159,7 +159,7 @@ impl Log {
         if run.first > self.last() + 1 && !run.is_empty() {
             return Err(bad("it leaves a gap in the log"));
         }
-        self.records.add(if run.is_empty() { 0 } else { run.last() });
+        self.records.add(if run.is_empty() { 0 } else { run.last() }, run.bytes.len());
         self.take(run, Lsn::ZERO, Vec::new());
         Ok(())
     }
@@ -233,7 +233,7 @@ impl Log {
         out: &mut Vec<Output>,
     ) -> Lsn {
         base::test_assert!(run.first <= self.last() + 1, "the log has no gap");
-        let index = self.records.add(run.last());
+        let index = self.records.add(run.last(), run.bytes.len());
         let (period, at) = (run.ballot.round, run.last_at());
         let (kind, body) = (SlotKind::Control, run.bytes.clone());
         let lsn = journal.persist(Record::Slot(Slot { index, period, at, kind, body }), out);
@@ -331,7 +331,9 @@ impl Log {
             self.chosen_bytes -= bytes;
             self.votes.pop();
             let last = self.marks.last().map_or(self.disk_base, |mark| mark.slot);
-            if self.base.slot >= last + MARK_EVERY.min(self.retention.entries as u64 + 1) {
+            if self.marks.pass(bytes)
+                || self.base.slot >= last + MARK_EVERY.min(self.retention.entries as u64 + 1)
+            {
                 self.marks.push(self.base);
             }
         }
@@ -385,12 +387,12 @@ impl Log {
         journal: &mut Persisted,
         out: &mut Vec<Output>,
     ) {
-        let (index, at) = (self.records.add(0), mark.place.at);
+        let (index, at) = (self.records.add(0, 0), mark.place.at);
         let (kind, body) = (SlotKind::Empty, Bytes::new());
         let slot = Slot { index, period: mark.period(), at, kind, body };
         journal.persist(Record::Slot(slot), out);
         for run in self.runs_from(mark.slot + 1, usize::MAX) {
-            let index = self.records.add(run.last());
+            let index = self.records.add(run.last(), run.bytes.len());
             let (period, kind, body) = (run.ballot.round, SlotKind::Control, run.bytes);
             journal.persist(Record::Slot(Slot { index, period, at, kind, body }), out);
         }

@@ -397,7 +397,9 @@ impl Log {
             self.delivered_weight = rest;
             self.base = Mark { index: self.base.index + 1, term: entry.term, at: entry.at };
             let last = self.marks.last().map_or(self.disk_base, |mark| mark.index);
-            if self.base.index >= last + MARK_EVERY.min(self.retention.entries as u64 + 1) {
+            if self.marks.pass(entry.payload.len())
+                || self.base.index >= last + MARK_EVERY.min(self.retention.entries as u64 + 1)
+            {
                 self.marks.push(self.base);
             }
         }

@@ -4,23 +4,43 @@
 //! no longer in memory.
 
 use std::collections::VecDeque;
+use std::hash::{Hash, Hasher};
 
 /// Positions in ascending order.
-#[derive(Clone, Debug, Hash)]
+#[derive(Clone, Debug)]
 pub struct Marks<M> {
     marks: VecDeque<M>,
+    /// The size of the entries that were passed since the last mark.
+    unmarked_bytes: usize,
+}
+
+/// The count of bytes is left out, so that the explorer does not tell states apart by it.
+impl<M: Hash> Hash for Marks<M> {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.marks.hash(state);
+    }
 }
 
 impl<M> Default for Marks<M> {
     fn default() -> Self {
-        Marks { marks: VecDeque::new() }
+        Marks { marks: VecDeque::new(), unmarked_bytes: 0 }
     }
 }
 
 impl<M> Marks<M> {
+    /// Counts entries of this size that leave memory. Returns whether their size alone calls for a
+    /// mark. A member loads the entries after its base at startup, so the base must not lag by many
+    /// bytes, however few entries those are.
+    #[inline]
+    pub fn pass(&mut self, bytes: usize) -> bool {
+        self.unmarked_bytes += bytes;
+        self.unmarked_bytes >= UNMARKED_BYTES_MAX
+    }
+
     /// Appends a position. If there are too many positions, every second one is dropped. The only
     /// cost is that slightly more entries than necessary stay on disk.
     pub fn push(&mut self, mark: M) {
+        self.unmarked_bytes = 0;
         self.marks.push_back(mark);
         if self.marks.len() > MARKS_MAX {
             let mut keep = false;
@@ -50,6 +70,8 @@ impl<M> Marks<M> {
     }
 }
 
+/// The size of the entries between two marks, apart from the last entry.
+const UNMARKED_BYTES_MAX: usize = 1 << 20;
 /// The maximum number of marks.
 const MARKS_MAX: usize = 1024;
 

@@ -26,7 +26,7 @@ pub use distribution::Distribution;
 pub use gauges::{AlarmGauges, Gauges, LeaderGauges, QuotaGauges, RingGauges};
 pub use number::java_double;
 pub use prometheus::prometheus;
-pub use sets::{KEYS_MAX, Keyed, Sets};
+pub use sets::{KEY_BYTES_MAX, KEYS_MAX, Keyed, Sets};
 pub use summary::Summary;
 pub use table::{Counters, Declared, Distributions, Kind, Metrics, Summaries, declared};
 pub use traffic::{Sizes, Traffic};

@@ -5,6 +5,8 @@ use crate::{Distribution, Summary};
 /// The maximum number of keys in a set. A limit is needed because clients choose the namespace
 /// names. Keys beyond the limit are not reported.
 pub const KEYS_MAX: usize = 1000;
+/// The maximum length of a key in bytes, for the same reason. Longer keys are not reported.
+pub const KEY_BYTES_MAX: usize = 256;
 
 /// A value per key.
 #[derive(Clone, Debug, Default)]
@@ -25,7 +27,8 @@ impl<T: PartialEq> PartialEq for Keyed<T> {
 impl<T: Eq> Eq for Keyed<T> {}
 
 impl<T: Default> Keyed<T> {
-    /// The value of `key`, created on first use; `None` if the key is new and the set is full.
+    /// The value of `key`, created on first use; `None` if the key is too long, or is new and the
+    /// set is full.
     pub fn of(&mut self, key: &str) -> Option<&mut T> {
         if self.values.get(self.last).is_none_or(|(last, _)| last != key) {
             self.last = self.place(key)?;
@@ -43,7 +46,7 @@ impl<T: Default> Keyed<T> {
     fn place(&mut self, key: &str) -> Option<usize> {
         match self.values.binary_search_by(|(other, _)| other.as_str().cmp(key)) {
             Ok(place) => Some(place),
-            Err(_) if self.values.len() >= KEYS_MAX => None,
+            Err(_) if self.values.len() >= KEYS_MAX || key.len() > KEY_BYTES_MAX => None,
             Err(place) => {
                 self.values.insert(place, (key.to_owned(), T::default()));
                 Some(place)

@@ -45,7 +45,7 @@ pub use messages::Message;
 pub use outgoing::{Outgoing, Refused};
 pub use replay::replay;
 
-use crate::admission::{Admission, FailedOp};
+use crate::admission::FailedOp;
 use crate::ages::Ages;
 use crate::audit::Trail;
 use crate::session::{Expiry, SessionIds};
@@ -225,13 +225,13 @@ impl Keeper {
     }
 
     /// Sets the limits on the writes that this member proposes; by default [`WriteLimits::of`] its
-    /// settings. Members may have different limits. Call this before the first write.
+    /// settings. Members may have different limits, and may change them at any time.
     pub fn set_write_limits(&mut self, limits: WriteLimits) {
         self.service.write_limits = limits;
         if let Serving::Primary(primary) = &mut self.role {
-            primary.admission = Admission::new(limits);
+            primary.admission.set_limits(limits);
         } else if let Serving::Active(active) = &mut self.role {
-            active.admission = Admission::new(limits);
+            active.admission.set_limits(limits);
         }
     }
 

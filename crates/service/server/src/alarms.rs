@@ -8,6 +8,7 @@ use crate::service::Service;
 use crate::sync::lock;
 use metrics::AlarmGauges;
 use std::io;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -85,7 +86,15 @@ pub(crate) fn start(service: &Arc<Service>) -> io::Result<Periodic> {
 
 /// The message of [`Alarm::Memory`], if it must be raised.
 fn memory(service: &Service) -> Option<String> {
-    let (used, max) = (service.hub.tree().memory(), service.settings.write_limits().tree_bytes);
+    let used = service.hub.tree().memory();
+    let max = service.published.tree_limit.load(Ordering::Relaxed);
+    if max < service.settings.write_limits().tree_bytes {
+        return Some(format!(
+            "the process is close to its memory limit, so the tree cannot grow beyond {max} bytes: \
+             delete znodes, restart the servers one at a time to compact their memory, or give \
+             them more"
+        ));
+    }
     let state = match used {
         _ if used >= max => "writes that grow it are refused",
         _ if used >= max / 100 * MEMORY_ALARM_PERCENT => "writes that grow it will soon be refused",

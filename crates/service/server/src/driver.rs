@@ -24,10 +24,12 @@ mod counts;
 mod deadline;
 mod failures;
 mod latencies;
+mod memory_guard;
 mod pace;
 mod samples;
 
 pub(crate) use deadline::Deadline;
+pub(crate) use memory_guard::MemoryGuard;
 pub(crate) use pace::Pace;
 
 use crate::clock::Clock;
@@ -104,6 +106,7 @@ pub(crate) struct Driver {
     /// standalone server.
     serves: Option<PeerState>,
     refusals: Refusals,
+    memory_guard: MemoryGuard,
     /// Whether the member has stopped with `Output::Fatal`. It receives no input after that.
     is_over: bool,
 }
@@ -123,13 +126,14 @@ pub(crate) struct Parts {
     pub(crate) sync_warning: Duration,
     pub(crate) published: Arc<Published>,
     pub(crate) failure: Failure,
+    pub(crate) memory_guard: MemoryGuard,
 }
 
 impl Driver {
     /// Creates the driver, and performs the outputs of the member's recovery.
     pub(crate) fn new(parts: Parts) -> Driver {
         let Parts { member, outputs, journal, hub, peers, ensemble, .. } = parts;
-        let Parts { clock, sync_warning, published, failure, .. } = parts;
+        let Parts { clock, sync_warning, published, failure, memory_guard, .. } = parts;
         let every = ensemble.as_ref().and_then(|ensemble| ensemble.measured_acks);
         let samples = Samples::new(every);
         let keeps_nothing = ensemble.as_ref().is_some_and(|ensemble| ensemble.keeps_nothing());
@@ -159,6 +163,7 @@ impl Driver {
             samples,
             serves: None,
             refusals: Refusals::default(),
+            memory_guard,
             is_over: false,
         };
         driver.perform();
@@ -172,6 +177,7 @@ impl Driver {
     /// returns. [`Driver::has_more`] is then true, and the caller must drive another such round.
     pub(crate) fn round(&mut self, inbox: &Inbox, pace: Pace) -> bool {
         let started = self.clock.now();
+        self.guard_memory(started);
         let facts = std::mem::take(&mut self.facts);
         let waiting = inbox.take(self.member.spare(), facts);
         let Waiting { mut submissions, facts, snapshot, timer } = waiting;

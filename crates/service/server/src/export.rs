@@ -7,6 +7,7 @@
 
 use crate::environment::kib;
 use crate::hub::Hub;
+use crate::memory::ProcessLimit;
 use crate::restore::StagingDir;
 use crate::service::Service;
 use crate::snapshots;
@@ -48,14 +49,15 @@ pub(crate) fn snapshot(service: &Arc<Service>) -> Result<Snapshot, String> {
     if !has_log {
         return Err(
             "the tree changed during the transfer, and this engine can only send an unchanged \
-             tree: try again when fewer clients write"
+             tree: try again when fewer clients write, or use `quorate backup --from-data`"
                 .to_owned(),
         );
     }
-    if !has_memory() {
+    let tree_bytes = service.hub.tree().memory();
+    if !has_memory() || !ProcessLimit::has_room_for(tree_bytes) {
         return Err(
             "the tree changed during the transfer, and there is not enough memory for a copy: try \
-             again when fewer clients write"
+             again when fewer clients write, or use `quorate backup --from-data`"
                 .to_owned(),
         );
     }

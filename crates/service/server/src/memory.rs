@@ -21,7 +21,8 @@ impl MemoryBudget {
     /// The configured budget, or else the lowest limit that the system imposes.
     pub(crate) fn new(configured: Option<u64>) -> MemoryBudget {
         let configured = configured.map(|bytes| (bytes, "quorate.memoryBudget"));
-        let (bytes, source) = configured.or_else(system_limit).unwrap_or((UNKNOWN, "default"));
+        let of_system = || system_limit().map(|(bytes, source, _)| (bytes, source));
+        let (bytes, source) = configured.or_else(of_system).unwrap_or((UNKNOWN, "default"));
         MemoryBudget { bytes: usize::try_from(bytes).unwrap_or(usize::MAX), source }
     }
 
@@ -50,17 +51,46 @@ impl MemoryBudget {
     }
 }
 
-fn system_limit() -> Option<(u64, &'static str)> {
+/// The limit that the system imposes on the whole process, whatever the configured budget.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ProcessLimit {
+    pub(crate) bytes: usize,
+    /// The line of `/proc/self/status` that the limit applies to.
+    measure: &'static str,
+}
+
+impl ProcessLimit {
+    pub(crate) fn of_system() -> Option<ProcessLimit> {
+        let (bytes, _, measure) = system_limit()?;
+        Some(ProcessLimit { bytes: usize::try_from(bytes).ok()?, measure })
+    }
+
+    /// The memory that the process uses now, in bytes.
+    pub(crate) fn used(self) -> Option<usize> {
+        let status = std::fs::read_to_string("/proc/self/status").ok()?;
+        usize::try_from(kib(&status, self.measure)? << 10).ok()
+    }
+
+    /// Whether the process can allocate this many more bytes, as far as the limit shows.
+    pub(crate) fn has_room_for(bytes: usize) -> bool {
+        let room = |limit: ProcessLimit| Some((limit.bytes / 10 * 9).saturating_sub(limit.used()?));
+        ProcessLimit::of_system().and_then(room).is_none_or(|room| room >= bytes)
+    }
+}
+
+/// The lowest limit in bytes, its source, and its [`ProcessLimit::measure`].
+fn system_limit() -> Option<(u64, &'static str, &'static str)> {
     let read = |path: &Path| std::fs::read_to_string(path).ok();
     let machine = read(Path::new("/proc/meminfo")).and_then(|text| kib(&text, "MemTotal:"));
+    let (resident, mapped) = ("RssAnon:", "VmData:");
     let limits = [
-        (machine.map(|kib| kib << 10), "the machine's memory"),
-        (cgroup_limit(read), "the cgroup's memory limit"),
-        (getrlimit(Resource::Data).current, "ulimit -d"),
+        (machine.map(|kib| kib << 10), "the machine's memory", resident),
+        (cgroup_limit(read), "the cgroup's memory limit", resident),
+        (getrlimit(Resource::Data).current, "ulimit -d", mapped),
         // Allocators and thread stacks reserve much address space that they never use.
-        (getrlimit(Resource::As).current.map(|bytes| bytes / 2), "half of ulimit -v"),
+        (getrlimit(Resource::As).current.map(|bytes| bytes / 2), "half of ulimit -v", mapped),
     ];
-    limits.into_iter().filter_map(|(bytes, source)| Some((bytes?, source))).min()
+    limits.into_iter().filter_map(|(bytes, source, measure)| Some((bytes?, source, measure))).min()
 }
 
 /// The lowest memory limit of this process's cgroup and its ancestors, in version 1 or 2.

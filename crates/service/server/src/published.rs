@@ -8,7 +8,7 @@ use crate::elections::Elections;
 use crate::limit_log::LimitLog;
 use crate::standing::Standing;
 use crate::sync::lock;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -23,6 +23,8 @@ pub(crate) struct Published {
     standing: Mutex<Option<Arc<Standing>>>,
     pub(crate) elections: Mutex<Elections>,
     pub(crate) limit_log: LimitLog,
+    /// The limit for the tree's memory that is in effect.
+    pub(crate) tree_limit: AtomicUsize,
     pub(crate) alarms: Alarms,
     /// Why the server no longer writes, if a write has failed.
     pub(crate) disk_failure: OnceLock<DiskFailure>,

@@ -21,7 +21,7 @@ use crate::configuration;
 use crate::connection::Handshakes;
 use crate::counters::millis;
 use crate::disk_space;
-use crate::driver::{Deadline, Driver, Parts};
+use crate::driver::{Deadline, Driver, MemoryGuard, Parts};
 use crate::engine;
 use crate::failure::Failure;
 use crate::handle::Handle;
@@ -364,15 +364,14 @@ where
     let mut outputs = Vec::new();
     let mut member = Member::recover(
         SharedHub { hub: Arc::clone(&hub), published: Arc::clone(&published) },
-        &settings.member()?,
+        &settings.member_on(disk)?,
         start,
         clock.now(),
         clock.wall(),
         rng.fork(),
         &mut outputs,
     )?;
-    member.set_write_limits(settings.write_limits());
-    member.limit_log(settings.startup_log_bytes().map_or(u64::MAX, |bytes| bytes as u64));
+    let memory_guard = MemoryGuard::install(&mut member, &settings, &published);
     engine::set_file(&mut member, &settings, clock.now(), &mut outputs);
     let journal = DiskLedger::start(disk.clone(), recovered::journal(disk, &settings, slots))
         .map_err(StartError::System)?;
@@ -392,6 +391,7 @@ where
         sync_warning: settings.config.storage.sync_warning,
         published: Arc::clone(&published),
         failure: failure.clone(),
+        memory_guard,
     });
     let reads = recovered::reads(disk.clone(), &settings);
     let service = Arc::new(Service {

@@ -70,6 +70,7 @@ enum Action {
         /// An IP address, digest:USER, sasl:NAME or x509:SUBJECT
         client: Client,
         /// Requests per second on each member, for all of the client's connections together
+        #[arg(value_parser = rate)]
         rate: NonZeroU32,
         #[command(flatten)]
         admins: Admins,
@@ -158,3 +159,8 @@ Examples:
   quorate top --server zk1:2181,zk2:2181,zk3:2181 --sort watches
   quorate top end-session 0x100004f2a1c0003 --admin zk1:8080,zk2:8080,zk3:8080
   quorate top limit 10.0.0.7 100 --admin zk1:8080,zk2:8080,zk3:8080";
+
+fn rate(text: &str) -> Result<NonZeroU32, &'static str> {
+    text.parse()
+        .map_err(|_| "give a whole number, at least 1; `quorate top unlimit` removes a limit")
+}

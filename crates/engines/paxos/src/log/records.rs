@@ -27,11 +27,13 @@ impl Records {
         index == self.last + 1
     }
 
-    /// Adds a record whose last slot is `slot`, and returns its number.
-    pub(super) fn add(&mut self, slot: u64) -> u64 {
+    /// Adds a record of `size` bytes whose last slot is `slot`, and returns its number.
+    pub(super) fn add(&mut self, slot: u64, size: usize) -> u64 {
         self.last += 1;
         self.highest = self.highest.max(slot);
-        if self.marks.back().is_none_or(|(index, _)| index + MARK_EVERY <= self.last) {
+        if size >= LARGE_RECORD_BYTES
+            || self.marks.back().is_none_or(|(index, _)| index + MARK_EVERY <= self.last)
+        {
             self.marks.push_back((self.last, self.highest));
         }
         self.last
@@ -52,6 +54,8 @@ impl Records {
 
 /// The interval between marks, in records. Up to this many obsolete records may stay on disk.
 const MARK_EVERY: u64 = 16;
+/// A record of this size is always marked, because obsolete records are loaded at startup too.
+const LARGE_RECORD_BYTES: usize = 128 << 10;
 
 #[cfg(test)]
 mod tests {
@@ -61,9 +65,9 @@ mod tests {
     fn a_record_is_deleted_when_all_slots_up_to_it_are_covered() {
         let mut records = Records::behind(7);
         assert!(records.follows(8));
-        records.add(30); // a long tail of an old ballot
+        records.add(30, 0); // a long tail of an old ballot
         (1..=100).for_each(|slot| {
-            records.add(slot);
+            records.add(slot, 0);
         });
         assert_eq!(records.covered(29), None, "slot 30 is in the first record");
         assert_eq!(records.covered(40), Some(40));
@@ -74,11 +78,11 @@ mod tests {
     fn the_base_never_moves_before_a_restart() {
         let mut records = Records::behind(0);
         (1..=20).for_each(|slot| {
-            records.add(slot);
+            records.add(slot, 0);
         });
         records.restart();
         assert_eq!(records.covered(20), None);
-        assert_eq!(records.add(21), 21);
+        assert_eq!(records.add(21, 0), 21);
         assert_eq!(records.covered(21), Some(21));
     }
 }

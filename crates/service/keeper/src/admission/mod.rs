@@ -105,13 +105,18 @@ impl Admission {
             reserved_ephemerals: SortedMap::new(),
             credit: 0,
             granted: 0,
-            small_max: SMALL_BOUND_MAX
-                .min(limits.acl_bytes)
-                .min(limits.transaction_bytes)
-                // The extra work of small writes is not reserved, so it must be negligible.
-                .min(limits.extra_work_bytes / 64),
+            small_max: small_max(&limits),
             quota_paths: Finder::new(tree::QUOTA_ROOT),
         }
+    }
+
+    pub(crate) fn set_limits(&mut self, limits: WriteLimits) {
+        (self.limits, self.small_max) = (limits, small_max(&limits));
+        self.withdraw_credit();
+    }
+
+    fn withdraw_credit(&mut self) {
+        self.granted -= std::mem::take(&mut self.credit);
     }
 
     pub(crate) fn limits(&self) -> &WriteLimits {
@@ -143,7 +148,7 @@ impl Admission {
     #[inline]
     pub(crate) fn review_credit(&mut self, tree: &Tree) {
         if tree.memory() > self.limits.tree_bytes / 2 {
-            self.granted -= std::mem::take(&mut self.credit);
+            self.withdraw_credit();
         }
     }
 
@@ -187,15 +192,21 @@ impl Admission {
     fn exceeded(
         &self,
         tree: &Tree,
-        Write { session, op, .. }: Write<'_>,
+        Write { session, op, ids, .. }: Write<'_>,
         cost: Cost,
     ) -> Option<Limit> {
         let (limits, reserved) = (&self.limits, self.reserved);
         // Reservations are estimates. A small write ignores them, so that it is refused only while
         // the tree is really full.
         let pending = if cost.growth > SMALL_COST_MAX { reserved.growth } else { 0 };
-        // An operator must be able to lock out the client that has filled the tree.
-        let size_max = if op == OpCode::SetAcl { self.tree_ceiling() } else { limits.tree_bytes };
+        // An operator must be able to lock out the client that has filled the tree, and to restore
+        // a snapshot. A restore begins by creating its lock, which is ephemeral.
+        let is_restore = ids.iter().any(|id| id.scheme == auth::RESTORER);
+        if is_restore && cost.ephemeral > 0 {
+            return None;
+        }
+        let has_reserve = is_restore || op == OpCode::SetAcl;
+        let size_max = if has_reserve { self.tree_ceiling() } else { limits.tree_bytes };
         if cost.growth > 0 && tree.memory() + pending >= size_max {
             return Some(Limit::Tree);
         }
@@ -219,7 +230,7 @@ impl Admission {
             .then_some(Limit::Ephemerals)
     }
 
-    /// The size up to which a full tree still accepts new ACLs, and writes that probably do not
+    /// The size up to which a full tree still accepts new ACLs, restores, and writes that probably do not
     /// grow it.
     fn tree_ceiling(&self) -> usize {
         self.limits.tree_bytes.saturating_add(self.limits.tree_bytes / 16)
@@ -249,6 +260,12 @@ impl Admission {
             }
         }
     }
+}
+
+fn small_max(limits: &WriteLimits) -> usize {
+    // The extra work of small writes is not reserved, so it must be negligible.
+    let extra_work = limits.extra_work_bytes / 64;
+    SMALL_BOUND_MAX.min(limits.acl_bytes).min(limits.transaction_bytes).min(extra_work)
 }
 
 /// What ephemeral znodes count toward their limits. Their data does not count, because it adds

@@ -7,7 +7,7 @@ use broadcast::Log;
 use keeper::WriteLimits;
 
 impl<S: Shared> Member<S> {
-    /// Sets the limits on the writes that this member proposes. Call it before the first input.
+    /// Sets the limits on the writes that this member proposes.
     pub fn set_write_limits(&mut self, limits: WriteLimits) {
         self.keeper.set_write_limits(limits);
     }
@@ -17,6 +17,12 @@ impl<S: Shared> Member<S> {
     /// itself: see [`Member::is_log_full`]. By default there is no limit.
     pub fn limit_log(&mut self, bytes_max: u64) {
         self.backlog.bytes_max = bytes_max;
+    }
+
+    /// Limits the bytes that the member buffers from its leader while it writes a received tree to
+    /// disk. Beyond the limit it closes the link, and catches up anew. By default there is no limit.
+    pub fn limit_transfer_backlog(&mut self, bytes_max: usize) {
+        self.transfer.backlog_bytes_max = bytes_max;
     }
 
     /// Whether the host should delay large writes until the snapshot in progress is complete.

@@ -45,6 +45,23 @@ fn there_is_no_read_only_mode_while_a_state_arrives() {
     assert!(is_read_only_after(Input::LinkDown { link: LINK, reason: String::new() }));
 }
 
+#[test]
+fn link_is_closed_if_too_much_arrives_while_a_received_tree_is_written() {
+    let (mut member, _) = start(keeper::Config::standalone(), Vec::new());
+    member.limit_transfer_backlog(1000);
+    let mut tree = Tree::new(CONFIG);
+    tree.begin_epoch(Zxid(9));
+    let state = crate::SnapshotSender::new(&tree).next_chunk(&tree, 1 << 20).unwrap();
+    member.handle(NOW, offer(), &mut Vec::new());
+    let mut closes = |bytes| {
+        let mut out = Vec::new();
+        member.handle(NOW, Input::Received { link: LINK, bytes, wall: WALL }, &mut out);
+        out.iter().any(|output| matches!(output, crate::Output::Close { link: LINK }))
+    };
+    let later = Bytes::from(vec![0; 600]);
+    assert_eq!([closes(state), closes(later.clone()), closes(later)], [false, false, true]);
+}
+
 /// A transaction whose digest matches no tree.
 fn disputed(at: i64) -> Output {
     let item = entry(at, "data");

@@ -33,6 +33,8 @@ pub enum Began {
 pub(super) struct Transfer {
     tree: tree::Config,
     field_size_max: usize,
+    /// See [`Member::limit_transfer_backlog`].
+    pub(super) backlog_bytes_max: usize,
     fetching: Option<Fetching>,
     installing: Option<Installing>,
 }
@@ -61,6 +63,7 @@ struct Installing {
     at: Zxid,
     /// Bytes for the engine that arrived after the tree.
     rest: Vec<Bytes>,
+    rest_size: usize,
     /// Whether the snapshot of the received tree has begun. It cannot begin while a snapshot of the
     /// old tree is still being written.
     begun: bool,
@@ -68,7 +71,13 @@ struct Installing {
 
 impl Transfer {
     pub(super) fn new(tree: tree::Config, field_size_max: usize) -> Transfer {
-        Transfer { tree, field_size_max, fetching: None, installing: None }
+        Transfer {
+            tree,
+            field_size_max,
+            backlog_bytes_max: usize::MAX,
+            fetching: None,
+            installing: None,
+        }
     }
 
     /// Whether a tree is being received, or has been received but is not on disk yet.
@@ -127,7 +136,14 @@ impl<S: Shared> Member<S> {
             return self.settle(now, out);
         }
         if let Some(installing) = self.transfer.installing.as_mut().filter(|i| i.link == link) {
-            return installing.rest.push(bytes);
+            installing.rest_size += bytes.len();
+            if installing.rest_size <= self.transfer.backlog_bytes_max {
+                return installing.rest.push(bytes);
+            }
+            installing.rest.clear();
+            out.push(Output::Close { link });
+            let reason = "more writes arrived during a state transfer than fit in memory";
+            return self.link_down(now, link, reason.to_owned(), out);
         }
         self.drive_engine(now, wall, broadcast::Input::Received { link, bytes }, out);
     }
@@ -156,7 +172,8 @@ impl<S: Shared> Member<S> {
                 self.gated.clear();
                 self.replace_tree(*tree);
                 let rest = vec![rest];
-                self.transfer.installing = Some(Installing { link, at, rest, begun: false });
+                self.transfer.installing =
+                    Some(Installing { link, at, rest, rest_size: 0, begun: false });
                 self.engine_handle(now, broadcast::Input::SnapshotReceived { link });
                 self.install(now, out);
             }

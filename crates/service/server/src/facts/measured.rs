@@ -5,6 +5,7 @@ use crate::counters::Counters;
 use crate::environment;
 use crate::sync::lock;
 use metrics::{Gauges, Identity, Metrics, QuotaGauges, Traffic, View};
+use std::sync::atomic::Ordering;
 
 /// A copy of all metrics.
 #[derive(Clone, Debug)]
@@ -94,13 +95,16 @@ impl Facts {
             ephemerals_count: count(tree.ephemerals_count()),
             approximate_data_size: i64::try_from(tree.approximate_data_size()).unwrap_or(i64::MAX),
             tree_bytes: Some(count(tree.memory())),
-            max_tree_bytes: Some(count(self.service.settings.write_limits().tree_bytes)),
+            max_tree_bytes: Some(count(self.service.published.tree_limit.load(Ordering::Relaxed))),
             uptime: self.uptime_ms(),
             open_file_descriptor_count: open,
             max_file_descriptor_count: max,
             client_cert_expiry_timestamp_seconds: client_expiry,
             quorum_cert_expiry_timestamp_seconds: quorum_expiry,
-            quotas: tree.quotas().map(|quota| quota_gauges(&quota)).collect(),
+            // Clients can set any number of quotas, on any paths.
+            quotas: (tree.quotas().take(metrics::KEYS_MAX).map(|quota| quota_gauges(&quota)))
+                .filter(|quota| quota.namespace.len() <= metrics::KEY_BYTES_MAX)
+                .collect(),
             ..Gauges::default()
         }
     }

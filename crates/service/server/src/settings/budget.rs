@@ -1,8 +1,10 @@
 //! Derives the limits on writes and on the log from the configuration and the memory budget.
 
 use super::{Settings, size_or};
+use crate::engine::EngineError;
 use broadcast::Store;
 use keeper::WriteLimits;
+use storage::Disk;
 
 impl Settings {
     pub(crate) fn write_limits(&self) -> WriteLimits {
@@ -40,6 +42,22 @@ impl Settings {
         self.has_journal().then(|| self.memory.log() + self.memory.watches())
     }
 
+    /// The member's configuration. If the server removes old logs itself, it takes snapshots so
+    /// often that the logs which it must keep fill at most half of their disk.
+    ///
+    /// # Errors
+    /// If the engine cannot run with these members.
+    pub(crate) fn member_on(&self, disk: &impl Disk) -> Result<node::Config, EngineError> {
+        let (mut config, storage) = (self.member()?, &self.config.storage);
+        if self.has_journal() || storage.purge_interval.is_some() {
+            let logs_kept = u64::from(storage.purge_keep_snapshots) + 1;
+            let bytes = (disk.capacity(&self.dirs().logs()) / 2 / logs_kept).max(LOG_BYTES_MIN);
+            let configured = config.checkpoint.log_bytes.unwrap_or(u64::MAX);
+            config.checkpoint.log_bytes = Some(configured.min(bytes));
+        }
+        Ok(config)
+    }
+
     fn has_journal(&self) -> bool {
         self.engine().capabilities().store == Store::Journal
     }
@@ -55,6 +73,8 @@ const EPHEMERAL_BYTES_MIN: usize = 4 << 20;
 const EPHEMERAL_BYTES_MAX: usize = 32 << 20;
 /// Processing this many bytes takes a fraction of a second.
 const EXTRA_WORK_BYTES_MAX: usize = 32 << 20;
+/// Even on a tiny disk, this much is logged between two snapshots.
+const LOG_BYTES_MIN: u64 = 4 << 20;
 const RECENT_BYTES_MAX: usize = 64 << 20;
 
 #[cfg(test)]
@@ -66,6 +86,15 @@ mod tests {
         let text = format!("dataDir=/d\nclientPort=2181\n{lines}");
         let loaded = Sources::new().file("zoo.cfg", text.as_bytes()).config();
         Settings::new(loaded.expect("the file is valid").config, String::new())
+    }
+
+    #[test]
+    fn logs_that_purging_must_keep_fit_a_small_disk() {
+        let disk = storage::simulated::SimulatedDisk::default();
+        disk.set_capacity(Some(256 << 20));
+        let log_bytes = |lines| settings(lines).member_on(&disk).unwrap().checkpoint.log_bytes;
+        assert_eq!(log_bytes("autopurge.purgeInterval=1"), Some(32 << 20));
+        assert_eq!(log_bytes(""), Some(4 << 30), "without purging, snapshots would only add files");
     }
 
     #[test]

@@ -142,6 +142,22 @@ fn restore_of_many_long_acls_fits_the_log() -> Result<()> {
 }
 
 #[test]
+fn full_tree_can_be_replaced_by_a_restore() -> Result<()> {
+    let config = Config::of(&["tickTime=500", "initLimit=20", "syncLimit=10", "quorate.maxTreeBytes=400k"]);
+    let kinds = [Kind::QUORATE, Kind::QUORATE, Kind::QUORATE];
+    let (mut ensemble, admin) = Ensemble::new(&kinds, config)?.with_admin_servers();
+    ensemble.start_all()?;
+    let mut client = Client::open(ensemble.address(1))?;
+    client.perform(create("/full", 0))?;
+    client.perform(Request::set_data("/full", e2e::program::Value::Filled(900_000), -1))?;
+    ensure!(client.perform(create("/more", 0)).is_err());
+    restore(admin[1], &snapshot(1000, &[])?)?;
+    let restored = see(&ensemble, 2)?;
+    ensure!(restored.contains_key("/many/999") && !restored.contains_key("/full"));
+    Ok(())
+}
+
+#[test]
 fn one_post_restores_an_ensemble_over_raft() -> Result<()> {
     restores(Kind::RAFT)
 }

@@ -100,6 +100,7 @@ fn refusal(status: StatusCode, body: &str) -> String {
             "give the identity of an administrator of / in --auth-file"
         }
         StatusCode::SERVICE_UNAVAILABLE => "admin.snapshot.enabled is false on this server",
+        StatusCode::INTERNAL_SERVER_ERROR if said.contains("tree changed") => "no snapshot",
         StatusCode::INTERNAL_SERVER_ERROR => {
             "the server cannot take a snapshot: see its log, and check whether \
              serializeLastProcessedZxid.enabled is false"

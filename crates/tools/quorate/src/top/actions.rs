@@ -61,6 +61,7 @@ pub(super) fn as_json(reports: &[Report]) {
 pub(super) fn as_table(reports: &[Report]) {
     eprint!("{}", table::failures(reports));
     match &sum(reports).rate_limits[..] {
+        [] if reports.iter().all(|(_, report)| report.is_err()) => {}
         [] => println!("No rate limits."),
         limits => print!("{}", table::rate_limits(limits)),
     }

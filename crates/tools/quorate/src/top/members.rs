@@ -66,7 +66,9 @@ impl Member {
     ) -> Result<Value, String> {
         let request = request.map_err(|_| "the identity in --auth-file is not valid in HTTP")?;
         let failed = |error| {
-            format!("no response ({error}): check that it runs with admin.enableServer=true")
+            format!(
+                "no response ({error}): check that this is its admin port, and that it runs with admin.enableServer=true"
+            )
         };
         let response = self.client.send(request, time_max).map_err(failed)?;
         let status = response.status;

@@ -1,8 +1,10 @@
 //! Tests that whatever an ensemble accepts, its members can store, transfer and read back.
 
 use super::{Ensemble, PAXOS, RAFT, ZAB, metric};
+use crate::settings::Settings;
 use crate::tests::Running;
 use crate::tests::client::{Client, create, word};
+use crate::{StdDisk, recovered};
 use wire::{CreateRequest, ErrorCode, OpCode};
 
 const TOTEM: &[(&str, &str)] = &[("engine", "totem")];
@@ -94,12 +96,30 @@ fn full_tree_raises_the_alarm_on_all_members_until_znodes_are_deleted() {
 
 #[test]
 fn log_that_would_not_fit_in_memory_at_startup_is_covered_by_a_snapshot() {
-    let ensemble = Ensemble::start(&[RAFT[0], ("quorate.memoryBudget", "40m")]);
-    let (leader, _) = ensemble.await_all();
-    let snapshots = || metric(&ensemble.ask(leader, b"mntr"), "zk_cnt_snapshottime");
-    let (before, mut client) = (snapshots(), Client::open(ensemble.members[leader].address));
-    assert_eq!(client.create("/a", b""), 0);
-    (0..16).for_each(|_| assert_eq!(client.set("/a", &vec![0; 500_000]), 0));
-    let more = format!("zk_cnt_snapshottime\t{}\n", before + 1);
-    ensemble.await_answer(leader, b"mntr", &more);
+    for engine in [RAFT, PAXOS, TOTEM] {
+        let options = [engine[0], ("quorate.memoryBudget", "20m"), ("tickTime", "2000")];
+        let mut ensemble = Ensemble::start(&options);
+        let (leader, _) = ensemble.await_all();
+        let mut client = Client::open(ensemble.members[leader].address);
+        assert_eq!(client.create("/a", b""), 0);
+        (0..60).for_each(|_| assert_eq!(client.set("/a", &vec![0; 250_000]), 0));
+        ensemble.stop(leader);
+        let config = ensemble.config(leader, ensemble.members[leader].dir.path());
+        let settings = Settings::new(config, String::new());
+        let log = recovered::recover(&StdDisk, &settings).unwrap().start.log;
+        let loaded: usize = log.slots.iter().map(|slot| slot.body.len()).sum();
+        assert!(loaded < 9_000_000, "{engine:?} loads {loaded} of 15,000,000 bytes");
+    }
+}
+
+#[test]
+fn long_names_of_top_level_znodes_do_not_enter_the_metrics() {
+    let running = Running::start(&[]);
+    let (mut client, long) = (Client::open(running.address), "x".repeat(300));
+    for name in ["short", &long] {
+        assert_eq!(client.create(&format!("/{name}"), b""), 0);
+        assert_eq!(client.get(&format!("/{name}"), false), Ok(Vec::new()));
+    }
+    let metrics = word(running.address, b"mntr");
+    assert!(metrics.contains("short") && !metrics.contains(&long));
 }

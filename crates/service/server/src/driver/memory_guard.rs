@@ -1,0 +1,146 @@
+//! Lowers the tree's limit while the process is close to the memory limit of the system.
+//!
+//! The tree's size is an estimate that leaves out fragmentation. If a client deletes most of its
+//! small znodes and then creates larger ones, the freed memory is of no use, and the process grows
+//! although the tree does not. The allocator also keeps freed memory, so a large process alone is no
+//! reason to refuse writes. The guard therefore stops the tree only when the process is large *and
+//! grows with the tree*, and lets it continue when znodes have been deleted.
+
+use super::Driver;
+use crate::hub::SharedHub;
+use crate::memory::ProcessLimit;
+use crate::published::Published;
+use crate::settings::Settings;
+use base::Time;
+use keeper::WriteLimits;
+use node::Member;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// Watches the memory of the process.
+#[derive(Debug)]
+pub(crate) struct MemoryGuard {
+    /// The limits while the guard does not interfere.
+    limits: WriteLimits,
+    process: Option<ProcessLimit>,
+    reviewed_at: Time,
+    policy: Policy,
+}
+
+#[derive(Debug, Default)]
+struct Policy {
+    /// The size of the process from which further growth counts; 0 while the process is small.
+    process_mark: usize,
+    /// The smallest size of the tree since that mark was set.
+    tree_low: usize,
+    /// The size at which the tree was stopped.
+    stopped_at: Option<usize>,
+}
+
+impl MemoryGuard {
+    /// Gives a new member the limits that follow from the memory budget.
+    pub(crate) fn install(
+        member: &mut Member<SharedHub>,
+        settings: &Settings,
+        published: &Published,
+    ) -> MemoryGuard {
+        let limits = settings.write_limits();
+        member.set_write_limits(limits);
+        member.limit_log(settings.startup_log_bytes().map_or(u64::MAX, |bytes| bytes as u64));
+        member.limit_transfer_backlog(settings.peer_queue_bytes() / 2);
+        published.tree_limit.store(limits.tree_bytes, Ordering::Relaxed);
+        let (process, policy) = (ProcessLimit::of_system(), Policy::default());
+        MemoryGuard { limits, process, reviewed_at: Time::ZERO, policy }
+    }
+}
+
+impl Driver {
+    /// Updates the tree's limit, unless that was done a moment ago.
+    #[inline]
+    pub(super) fn guard_memory(&mut self, now: Time) {
+        if now.since(self.memory_guard.reviewed_at) >= REVIEW_EVERY {
+            self.memory_guard.reviewed_at = now;
+            self.review_memory();
+        }
+    }
+
+    fn review_memory(&mut self) {
+        let MemoryGuard { limits, process: Some(process), policy, .. } = &mut self.memory_guard
+        else {
+            return;
+        };
+        let Some(used) = process.used() else { return };
+        let before = policy.stopped_at;
+        policy.review(process.bytes, used, self.hub.tree().memory());
+        if policy.stopped_at != before {
+            let mut limits = *limits;
+            limits.tree_bytes = limits.tree_bytes.min(policy.stopped_at.unwrap_or(usize::MAX));
+            self.member.set_write_limits(limits);
+            self.published.tree_limit.store(limits.tree_bytes, Ordering::Relaxed);
+        }
+    }
+}
+
+impl Policy {
+    /// `max` is the system's limit, and `used` the memory of the process.
+    fn review(&mut self, max: usize, used: usize, tree: usize) {
+        let percent = |percent: usize| max / 100 * percent;
+        if used < percent(LARGE_PERCENT) {
+            *self = Policy { tree_low: tree, ..Policy::default() };
+            return;
+        }
+        let step = percent(STEP_PERCENT);
+        self.tree_low = self.tree_low.min(tree);
+        if self.stopped_at.is_some_and(|at| tree + step <= at) {
+            (self.stopped_at, self.tree_low) = (None, tree);
+        }
+        if used >= self.process_mark.max(percent(LARGE_PERCENT)) + step {
+            let has_tree_grown = tree >= self.tree_low + step / 2;
+            self.stopped_at = self.stopped_at.or(has_tree_grown.then_some(tree));
+            (self.process_mark, self.tree_low) = (used, tree);
+        }
+        if used >= percent(CRITICAL_PERCENT) {
+            self.stopped_at = Some(tree);
+        }
+    }
+}
+
+/// Reading the memory of the process takes about 20 microseconds.
+const REVIEW_EVERY: Duration = Duration::from_millis(20);
+/// The share of the system's limit from which the guard watches the process grow.
+const LARGE_PERCENT: usize = 70;
+/// The growth of the process that stops the tree, and the deletions that let it continue.
+const STEP_PERCENT: usize = 2;
+/// From this share on, the tree does not grow at all.
+const CRITICAL_PERCENT: usize = 90;
+
+#[cfg(test)]
+mod tests {
+    use super::Policy;
+
+    /// The size at which the tree is stopped after each pair of process size and tree size.
+    fn stops<const N: usize>(sizes: [(usize, usize); N]) -> [Option<usize>; N] {
+        let mut policy = Policy::default();
+        sizes.map(|(used, tree)| {
+            policy.review(1000, used, tree);
+            policy.stopped_at
+        })
+    }
+
+    #[test]
+    fn tree_stops_while_it_makes_a_large_process_grow_and_continues_after_deletes() {
+        let sizes =
+            [(690, 100), (725, 135), (725, 125), (725, 110), (730, 300), (750, 320), (600, 320)];
+        assert_eq!(stops(sizes), [None, Some(135), Some(135), None, None, Some(320), None]);
+    }
+
+    #[test]
+    fn memory_that_the_allocator_keeps_after_a_burst_does_not_stop_the_tree() {
+        assert_eq!(stops([(300, 100), (850, 101), (850, 200), (860, 340)]), [None; 4]);
+    }
+
+    #[test]
+    fn nothing_grows_in_a_process_that_is_nearly_at_its_limit() {
+        assert_eq!(stops([(300, 100), (900, 100), (900, 50)]), [None, Some(100), Some(50)]);
+    }
+}
