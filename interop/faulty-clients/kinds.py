@@ -1,6 +1,6 @@
 """The kinds of faulty client. Each sends only well-formed requests, and accepts any refusal or disconnection.
 
-All znodes that they leave are /faulty/GROUP/LEAF, and a group is small enough to be listed and deleted in one request.
+All znodes that they leave are /faulty/GROUP/LEAF, and a group is small enough to be listed in one request.
 The amounts are chosen to exhaust a server that has 400 MB and no limits.
 """
 
@@ -9,6 +9,7 @@ import contextlib
 import dataclasses
 import http.client
 import itertools
+import selectors
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 
@@ -17,6 +18,7 @@ from wire import Request, Session
 
 ROOT = "/faulty"
 LARGE = f"{ROOT}/large/znode"
+LISTED = f"{ROOT}/listed"
 MEGABYTE = bytes(1_000_000)
 CREATOR: wire.Acl = [(wire.ALL, "auth", "")]
 # Indexes into the ports. Large writes go to a follower, which must forward them. Costly reads go to the leader.
@@ -98,6 +100,8 @@ class Kind:
     prepare: Callable[[Client], None] | None = None
     # Whether it writes until the server must refuse, and raise its memory alarm.
     fills_tree: bool = False
+    # Whether all its requests must succeed.
+    must_succeed: bool = False
 
 
 def users(count: int, length: int = 8) -> list[str]:
@@ -182,6 +186,33 @@ def unread_responses(client: Client) -> None:
         with client.tolerant():
             session.send([wire.get_data(LARGE)] * 12)
     time.sleep(HOLD)
+
+
+def create_long_listing(client: Client) -> None:
+    children = (wire.create(f"{LISTED}/{n:0500}") for n in range(20_000))
+    client.run(client.connect(LEADER), itertools.chain(map(wire.create, [ROOT, LISTED]), children))
+
+
+def large_listings(client: Client) -> None:
+    """Reads all responses as they arrive, and keeps only their headers."""
+    request = wire.get_children(LISTED)
+    with selectors.DefaultSelector() as selector:
+        for session in client.connect_many([LEADER] * 100):
+            selector.register(session.socket, selectors.EVENT_READ, (session, bytearray()))
+            session.send([request])
+        received = collections.Counter[int]()
+        while selector.get_map():
+            if not (ready := selector.select(30)):
+                raise TimeoutError
+            for key, _ in ready:
+                session, head = key.data
+                if not (part := session.socket.recv(1 << 20)):
+                    raise ConnectionResetError("the server closed the connection")
+                head += part[: 20 - len(head)]
+                received[key.fd] += len(part)
+                if received[key.fd] == 4 + int.from_bytes(head[:4], "big"):
+                    client.outcomes[wire.outcome(request, bytes(head[4:]))] += 1
+                    selector.unregister(session.socket)
 
 
 def multi_read(client: Client) -> None:
@@ -284,6 +315,7 @@ KINDS = {
     "watches": Kind(watches),
     "unread-responses": Kind(unread_responses, create_large_znode),
     "unread-events": Kind(unread_events),
+    "large-listings": Kind(large_listings, create_long_listing, must_succeed=True),
     "multi-read": Kind(multi_read, create_large_znode),
     "identities": Kind(writes_with_identities),
     "expanding-acl": Kind(expanding_acl),

@@ -81,6 +81,8 @@ class Trial:
             raise CheckError("a server neither responded to the faulty client nor disconnected it")
         if self.kind == "restore" and "HTTP 200" not in outcomes:
             raise CheckError("the restore failed")
+        if KINDS[self.kind].must_succeed and set(outcomes) - {"OK", "sessions"}:
+            raise CheckError("a client that reads its responses was refused or disconnected")
         if KINDS[self.kind].fills_tree:
             if "QuotaExceeded" not in outcomes:
                 raise CheckError("no write was refused with QuotaExceeded")
@@ -114,7 +116,10 @@ class Trial:
         def delete_groups() -> bool:
             # A multi fails if one of its ephemeral znodes has just expired. The next attempt lists them again.
             for group in session.children(ROOT):
-                session.call(wire.multi(map(wire.delete, [*session.children(group), group])))
+                paths = [*session.children(group), group]
+                size = max(1, 900_000 // (len(paths[0]) + 20))
+                for first in range(0, len(paths), size):
+                    session.call(wire.multi(map(wire.delete, paths[first : first + size])))
             return session.call(wire.delete(ROOT)) in {"OK", "NoNode"}
 
         self.ensemble.wait("the data is deleted", delete_groups)

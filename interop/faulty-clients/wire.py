@@ -73,6 +73,10 @@ def get_data(path: str) -> Request:
     return 4, string(path) + b"\0"
 
 
+def get_children(path: str) -> Request:
+    return 8, string(path) + b"\0"
+
+
 def set_data(path: str, data: bytes) -> Request:
     return 5, string(path) + buffer(data) + integer(-1)
 
@@ -165,7 +169,7 @@ class Session:
 
     def children(self, path: str) -> list[str]:
         """The paths of a znode's children, or none if the request fails."""
-        self.send([(8, string(path) + b"\0")])
+        self.send([get_children(path)])
         response, at, paths = self.response(), 20, []
         while at < len(response):
             end = at + 4 + int.from_bytes(response[at : at + 4], "big")

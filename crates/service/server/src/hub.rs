@@ -16,7 +16,7 @@
 use crate::clock::Clock;
 use crate::counters::Counters;
 use crate::limits::ResourceLimits;
-use crate::limits::buffers::{Buffers, GRANULE};
+use crate::limits::buffers::{Buffers, GRANULE, Source};
 use crate::published::Published;
 use crate::service::Worker;
 use crate::sync::{StopOnPanic, lock, must};
@@ -198,13 +198,15 @@ impl Clients for TableClients<'_> {
     fn with(&mut self, connection: ConnectionId, act: &mut dyn FnMut(&mut Connection)) {
         let Some(entry) = self.entries.get(connection) else { return };
         let mut state = entry.lock();
+        state.connection.set_short_of_room(self.hub.buffers.is_short());
         act(&mut state.connection);
         if !std::mem::replace(&mut state.touched, true) {
             self.touched.push(Arc::clone(entry));
         }
         // One write can notify thousands of clients, so the sum cannot wait for their tasks.
         if state.connection.output_bytes() >= GRANULE {
-            let losers = self.hub.buffers.count(&mut state, || self.hub.clock.now());
+            let losers =
+                self.hub.buffers.count(&mut state, Source::Member, || self.hub.clock.now());
             drop(state);
             for loser in losers {
                 self.with(loser, &mut |connection| connection.abort(Limit::TotalBuffers));

@@ -62,7 +62,7 @@ pub(super) const LIMITS: &[Key] = keys! {
     Own "quorate.maxWatchBytesPerSession" SIZE, Derived("half of quorate.maxWatchBytes"), Honoured,
         "Memory for the watches of one session; further watches are refused";
     Own "quorate.maxBufferBytes" SIZE, Derived("10 % of the memory budget, at least 8 x jute.maxbuffer"),
-        Honoured, "Memory for the buffers of all connections; beyond it the connection that has held the most for longest is closed";
+        Honoured, "Memory for the buffers of all connections; beyond it large replies wait, and clients that do not read are disconnected";
     Own "quorate.maxUnreadBytes" SIZE, Derived("quorate.maxReplyBytes + 8m, at least 64m"), Honoured,
         "Replies and events that one client has not read; beyond it the connection is closed";
     Own "quorate.maxReplyBytes" SIZE, Derived("3/4 of quorate.maxBufferBytes, at most 128m"), Honoured,

@@ -9,6 +9,7 @@
 //!
 //! The bodies of waiting requests share one buffer, so a waiting request needs no allocation.
 
+use super::room::LARGE_REPLY_BYTES;
 use super::{Connection, Desk, Limit, OUTBOX_PAUSE_BYTES, TURN_WORK};
 use crate::submission::{Ask, Ids, Origin};
 use base::Time;
@@ -43,6 +44,8 @@ pub(super) struct Gate {
     /// Whether the oldest request is a read that waits for [`Connection::resume`]. No write is in
     /// flight then, and none may be submitted, because it could be applied before the read.
     pub(super) is_paused: bool,
+    /// Whether that read is paused because the host has no room for its reply.
+    pub(super) awaits_room: bool,
     /// The total weight of the waiting reads, which reflects the possible size of their replies.
     reads_weight: usize,
     /// The number of writes held here and not yet submitted to the member.
@@ -168,7 +171,7 @@ impl Gate {
     /// How much a read counts towards [`READS_AHEAD_MAX`], by the size that its reply is expected
     /// to have.
     #[inline]
-    fn weight(&self, op: OpCode, body: &[u8], tree: &Tree) -> u8 {
+    fn weight(&self, op: OpCode, body: &[u8], tree: &Tree, shares_buffers: bool) -> u8 {
         use OpCode::{
             GetChildren, GetChildren2, GetEphemerals, MultiRead, SetWatches, SetWatches2,
         };
@@ -178,12 +181,18 @@ impl Gate {
             // An earlier write of this session may be about to replace the data.
             node.and_then(|node| tree.data(node)).map_or(0, <[u8]>::len).max(self.write_size_max)
         } else if matches!(op, GetChildren | GetChildren2) {
-            node().map_or(0, |node| tree.num_children(node) * NAME_SIZE_EXPECTED)
+            node().map_or(0, |node| {
+                let sample = tree.children(node).next().filter(|_| shares_buffers);
+                tree.num_children(node) * sample.map_or(0, str::len).max(NAME_SIZE_EXPECTED)
+            })
         } else if matches!(op, MultiRead | GetEphemerals | SetWatches | SetWatches2) {
             usize::MAX
         } else {
             0
         };
+        if size >= LARGE_REPLY_BYTES && shares_buffers {
+            return u8::MAX;
+        }
         u8::try_from(1 + size / BYTES_PER_WEIGHT).unwrap_or(u8::MAX)
     }
 }
@@ -191,7 +200,7 @@ impl Gate {
 impl Connection {
     /// Queues a read that has to wait.
     pub(super) fn keep_read(&mut self, op: OpCode, xid: i32, body: &[u8], desk: &Desk<'_>) {
-        let weight = self.gate.weight(op, body, desk.tree);
+        let weight = self.gate.weight(op, body, desk.tree, self.shares_buffers);
         let kind = Kind::Read { ids: Ids::clone(&self.ids), round: 0, weight };
         self.gate.keep(op, xid, desk.now, kind, body);
     }
@@ -211,7 +220,7 @@ impl Connection {
             let origin = Origin { connection, session, xid, ids, arrived: desk.now };
             desk.submissions.ask(origin, Ask::ReadIndex);
         }
-        let weight = self.gate.weight(op, body, desk.tree);
+        let weight = self.gate.weight(op, body, desk.tree, self.shares_buffers);
         let kind = Kind::Read { ids: Ids::clone(&self.ids), round: self.gate.asked, weight };
         self.gate.keep(op, xid, desk.now, kind, body);
     }
@@ -243,9 +252,9 @@ impl Connection {
     ///
     /// If a later write was already submitted, the reads must run now, because that write may be
     /// applied next. If no later write was submitted, the reads are paused when the client is not
-    /// consuming its replies, or when they have used up a turn.
+    /// consuming its replies, when they have used up a turn, or when the host has no room.
     pub(super) fn drain_gate(&mut self, desk: &mut Desk<'_>) {
-        self.gate.is_paused = false;
+        (self.gate.is_paused, self.gate.awaits_room) = (false, false);
         let work_before = self.work;
         while let Some(front) = self.gate.waiting.front() {
             let work = self.work - work_before;
@@ -255,6 +264,9 @@ impl Connection {
                 Kind::Read { .. } if self.gate.submitted == 0 => {
                     if work >= TURN_WORK || self.outbox.len() >= OUTBOX_PAUSE_BYTES {
                         self.gate.is_paused = true;
+                        break;
+                    }
+                    if self.is_short_of_room && self.pause_for_room(desk.tree) {
                         break;
                     }
                 }
@@ -277,7 +289,22 @@ impl Connection {
             }
             self.gate.bodies = bodies;
             self.gate.release();
+            if self.outbox.len() >= LARGE_REPLY_BYTES && self.gate.submitted == 0 {
+                self.note_room_used();
+            }
         }
+    }
+
+    /// Pauses the oldest request, which is a read, if it lacks room. Returns whether it did.
+    #[cold]
+    fn pause_for_room(&mut self, tree: &Tree) -> bool {
+        let Some(Waiting { op, body, .. }) = self.gate.waiting.front() else { return false };
+        let start = self.gate.bodies_start;
+        let body = &self.gate.bodies[body.start - start..body.end - start];
+        let is_large = self.has_large_reply(*op, body, tree);
+        self.gate.awaits_room = is_large;
+        self.gate.is_paused = is_large || self.outbox.len() >= LARGE_REPLY_BYTES;
+        self.gate.is_paused
     }
 
     fn pass(&mut self, waiting: &Waiting, body: &[u8], desk: &mut Desk<'_>) {

@@ -20,6 +20,7 @@ mod multi_read;
 mod read_level;
 mod reads;
 mod requests;
+mod room;
 mod set_watches;
 mod stats;
 
@@ -102,6 +103,7 @@ impl WatchSource for Watches {
 
 /// One client connection, with its session.
 #[derive(Debug)]
+#[allow(clippy::struct_excessive_bools)] // they are independent
 pub struct Connection {
     id: ConnectionId,
     remote: SocketAddr,
@@ -115,6 +117,12 @@ pub struct Connection {
     /// The limits of the refusals that the host has not taken yet.
     exceeded: Vec<Limit>,
     aborted: Option<Limit>,
+    /// See [`Connection::share_buffers`].
+    shares_buffers: bool,
+    /// See [`Connection::set_short_of_room`].
+    is_short_of_room: bool,
+    /// See [`Connection::take_has_used_room`].
+    has_used_room: bool,
     /// The work that the host has not taken yet.
     work: u64,
     /// The state of SASL authentication.
@@ -154,6 +162,9 @@ impl Connection {
             limits: ConnectionLimits::default(),
             exceeded: Vec::new(),
             aborted: None,
+            shares_buffers: false,
+            is_short_of_room: false,
+            has_used_room: false,
             work: 0,
             login: LoginState::default(),
             read_level: ReadLevel::Unsaid,
@@ -252,7 +263,7 @@ impl Connection {
     /// Whether [`Connection::resume`] would run a paused read.
     #[must_use]
     pub fn can_resume(&self) -> bool {
-        self.gate.is_paused && self.outbox.len() < OUTBOX_PAUSE_BYTES
+        self.gate.is_paused && !self.gate.awaits_room && self.outbox.len() < OUTBOX_PAUSE_BYTES
     }
 
     /// Whether a write would be submitted at once, instead of waiting for earlier reads.

@@ -101,6 +101,10 @@ impl Connection {
 
     fn take_read(&mut self, op: OpCode, xid: i32, body: &[u8], desk: &mut Desk<'_>) {
         if self.gate.is_empty() {
+            if self.is_short_of_room && self.lacks_room(op, body, desk.tree) {
+                self.keep_read(op, xid, body, desk);
+                return self.drain_gate(desk);
+            }
             let ids = Arc::clone(&self.ids);
             self.read(op, xid, body, &ids, desk.now, desk);
         } else {

@@ -199,3 +199,47 @@ fn reads_that_cannot_be_paused_close_the_connection_at_the_output_limit() {
     assert_eq!(fixture.connections[a].aborted(), Some(Limit::Output));
     assert_eq!(fixture.connections[a].buffered_bytes(), 0);
 }
+
+#[test]
+fn large_reads_wait_for_room_and_small_ones_do_not() {
+    let mut fixture = Fixture::new();
+    let a = fixture.session();
+    call(&mut fixture, a, OpCode::Create, create("/big", &vec![0; 100_000], 0));
+    call(&mut fixture, a, OpCode::Create, create(&format!("/big/{:040000}", 0), b"", 1));
+    let reads = [
+        request(1, OpCode::GetData, get("/big", false)),
+        request(1, OpCode::GetChildren2, get("/big", false)),
+        request(1, OpCode::MultiRead, multi_read(OpCode::GetData, "/big", 2)),
+        request(1, OpCode::GetEphemerals, |out| _ = Writer::new(out).string("/")),
+    ];
+    for read in reads {
+        fixture.connections[a].set_short_of_room(true);
+        assert_eq!(call(&mut fixture, a, OpCode::GetChildren, get("/", false)), 0);
+        fixture.send(a, read);
+        fixture.resume(a);
+        assert_eq!(fixture.replies(a), []);
+        assert!(fixture.connections[a].awaits_room() && !fixture.connections[a].can_resume());
+        fixture.connections[a].set_short_of_room(false);
+        fixture.resume(a);
+        assert_eq!(fixture.replies(a), [(1, 0)]);
+    }
+}
+
+#[test]
+fn large_read_between_writes_waits_for_room_and_is_not_overtaken() {
+    let mut fixture = Fixture::new();
+    let a = fixture.session();
+    fixture.connections[a].share_buffers();
+    call(&mut fixture, a, OpCode::Create, create("/big", &vec![0; 100_000], 0));
+    fixture.send(a, request(1, OpCode::SetData, set("/", b"")));
+    fixture.send(a, request(2, OpCode::GetData, get("/big", false)));
+    fixture.send(a, request(3, OpCode::SetData, set("/big", b"")));
+    fixture.connections[a].set_short_of_room(true);
+    fixture.deliver_all();
+    assert_eq!(fixture.replies(a), [(1, 0)]);
+    fixture.connections[a].set_short_of_room(false);
+    fixture.resume(a);
+    fixture.deliver_all();
+    let got = fixture.got(a);
+    assert_eq!((got[0].data().len(), got[1].xid()), (100_000, 3));
+}

@@ -3,6 +3,7 @@
 
 use super::idle::PENALTY;
 use super::resources::Requested;
+use super::room::Room;
 use super::{ConnectionTask, Turn};
 use crate::counters::Counters;
 use crate::hub::Hub;
@@ -100,6 +101,8 @@ impl ConnectionTask {
             watches: &mut watches,
             submissions,
         };
+        let is_short = service.hub.buffers.is_short() && self.room != Room::Granted;
+        state.connection.set_short_of_room(is_short);
         state.connection.resume(&mut desk);
         let pacing = (service.rate_limits.version() != 0).then_some(&mut self.pacing);
         let (remote, in_flight) = (*remote, service.inbox.write_pressure());

@@ -85,6 +85,18 @@ impl Delay {
         self.0 = Some(Box::pin(sleep_until(Instant::now() + duration)));
     }
 
+    /// Returns true once per `period`, and wakes the task for that.
+    pub(super) fn tick(&mut self, cx: &mut Context<'_>, period: Duration) -> bool {
+        let is_due = self.0.is_some() && self.poll(cx).is_ready();
+        if self.0.is_none() {
+            self.begin(period);
+            if self.poll(cx).is_ready() {
+                cx.waker().wake_by_ref();
+            }
+        }
+        is_due
+    }
+
     /// Ready if no delay is pending.
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         if let Some(sleep) = &mut self.0 {

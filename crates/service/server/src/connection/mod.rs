@@ -19,6 +19,7 @@ mod read;
 #[cfg(test)]
 mod readers;
 mod resources;
+mod room;
 mod send;
 mod stream;
 mod word;
@@ -36,6 +37,7 @@ use base::{ConnectionId, SessionId};
 use idle::{Delay, Hold, Idle, Stall};
 use keeper::{Connection, Frames, OUTBOX_PAUSE_BYTES, TURN_WORK};
 use resources::{Requested, Reservation};
+use room::Room;
 use send::Outgoing;
 use std::future::Future;
 use std::net::SocketAddr;
@@ -81,6 +83,11 @@ pub(crate) struct ConnectionTask {
     /// Whether the client has read all output or completed a request since the buffers were counted.
     has_progressed: bool,
     reservation: Option<Reservation>,
+    room: Room,
+    /// Wakes the task while it waits for room.
+    queue_timer: Delay,
+    /// Wakes the task while its socket is full.
+    reader_timer: Delay,
     requested: Requested,
     pacing: Pacing,
     /// Bytes of large requests in flight, as counted by [`crate::limits`].
@@ -105,6 +112,7 @@ struct ConnectionStatus {
     outstanding: usize,
     wants_more: bool,
     can_resume: bool,
+    awaits_room: bool,
     has_exceeded: bool,
     output_bytes: usize,
 }
@@ -116,6 +124,7 @@ impl ConnectionStatus {
             outstanding: connection.outstanding(),
             wants_more: connection.wants_more(),
             can_resume: connection.can_resume(),
+            awaits_room: connection.awaits_room(),
             has_exceeded: connection.has_exceeded(),
             output_bytes: connection.output_bytes(),
         }
@@ -138,6 +147,7 @@ impl ConnectionTask {
         let id = {
             let mut state = entry.lock();
             state.connection.set_limits(service.hub.limits.connection);
+            state.connection.share_buffers();
             state.share = Some(Share::default());
             state.connection.id()
         };
@@ -159,6 +169,9 @@ impl ConnectionTask {
             work: 0,
             has_progressed: false,
             reservation: None,
+            room: Room::Unneeded,
+            queue_timer: Delay::default(),
+            reader_timer: Delay::default(),
             requested: Requested::Nothing,
             pacing: Pacing::default(),
             large: 0,
@@ -200,6 +213,11 @@ impl ConnectionTask {
             self.service.limits.large_done(std::mem::take(&mut self.large));
         }
         let is_resting = self.rest.poll(cx).is_pending();
+        if (look.awaits_room || self.room != Room::Unneeded)
+            && let Some(turn) = self.poll_room(cx, look, sent_all && !is_resting)
+        {
+            return turn;
+        }
         if sent_all && look.can_resume && !is_resting {
             return self.feed(&[]);
         }
@@ -237,11 +255,16 @@ impl ConnectionTask {
     /// waker registration happen under one lock. Otherwise the wakeup for a reply that arrives in
     /// between would be lost.
     fn wait(&mut self, cx: &mut Context<'_>, sent_all: bool) -> Turn {
+        if !sent_all && self.check_reader(cx) {
+            return Turn::Again;
+        }
         let (deadline, losers) = {
             let mut state = self.entry.lock();
             let connection = &state.connection;
             let has_update = sent_all && (connection.has_output() || connection.is_closed());
-            let has_update = has_update || connection.has_exceeded();
+            let has_update = has_update
+                || connection.has_exceeded()
+                || (connection.awaits_room() && self.room == Room::Unneeded);
             if has_update || connection.wants_more() != self.wants_more {
                 return Turn::Again;
             }
@@ -269,6 +292,7 @@ impl ConnectionTask {
             return;
         }
         self.unreserve();
+        self.leave_queue();
         let service = &self.service;
         let (id, session, last_heard) = {
             let mut state = self.entry.lock();

@@ -6,6 +6,7 @@ use super::read::SCRATCH_SIZE;
 use super::send::Outgoing;
 use super::{ConnectionTask, Turn};
 use crate::limit_log::LimitReached;
+use crate::limits::buffers::Source;
 use crate::sync::lock;
 use crate::table::State;
 use base::{ConnectionId, SessionId, Time};
@@ -42,9 +43,10 @@ impl ConnectionTask {
     pub(super) fn count_locked(&self, state: &mut State) -> Vec<ConnectionId> {
         if let Some(share) = &mut state.share {
             share.task_bytes = self.input.capacity() + self.outgoing.capacity();
+            share.sending_bytes = self.outgoing.capacity();
             share.has_progressed = self.has_progressed;
         }
-        self.service.hub.buffers.count(state, || self.service.clock.now())
+        self.service.hub.buffers.count(state, Source::Task, || self.service.clock.now())
     }
 
     #[inline]
@@ -130,6 +132,7 @@ impl ConnectionTask {
             (connection.aborted()?, connection.timeout())
         };
         (self.input, self.outgoing) = (Vec::new(), Outgoing::default());
+        self.leave_queue();
         if !matches!(aborted, Limit::Watches | Limit::TotalWatches) {
             return Some(Turn::End);
         }

@@ -3,11 +3,13 @@
 
 use super::{ConnectionStatus, ConnectionTask, Stream};
 use crate::sync::lock;
+use base::Time;
 use rustix::net::{SendFlags, send};
 use socket2::SockRef;
 use std::io;
 use std::net::Shutdown;
 use std::task::{Context, Poll};
+use std::time::Duration;
 use tokio::net::TcpStream;
 
 /// Output that is being sent.
@@ -15,6 +17,8 @@ use tokio::net::TcpStream;
 pub(super) struct Outgoing {
     bytes: Vec<u8>,
     sent: usize,
+    /// When the client last made progress with this output, and the value of `sent` then.
+    progress: Option<(Time, usize)>,
 }
 
 impl Outgoing {
@@ -31,6 +35,19 @@ impl Outgoing {
         let sent = send(stream, &self.bytes, SendFlags::MORE | SendFlags::NOSIGNAL);
         self.sent = sent.unwrap_or(0);
         self.sent == self.bytes.len()
+    }
+
+    /// Writes what the socket accepts. The kernel reports a socket as writable only when a third of
+    /// its buffer is free, which can take a slow reader several seconds.
+    pub(super) fn probe(&mut self, stream: &TcpStream) {
+        self.sent += send(stream, &self.bytes[self.sent..], SendFlags::NOSIGNAL).unwrap_or(0);
+    }
+
+    /// For how long the client has read less than [`PROGRESS_MIN_BYTES`], counted from the first
+    /// call for this output.
+    pub(super) fn stalled_for(&mut self, now: Time) -> Duration {
+        let recent = self.progress.filter(|(_, sent)| self.sent < sent + PROGRESS_MIN_BYTES);
+        now.since(self.progress.insert(recent.unwrap_or((now, self.sent))).0)
     }
 
     /// The size of the output, including the part that was sent.
@@ -51,7 +68,7 @@ impl ConnectionTask {
     /// miss a later reply.
     pub(super) fn send(&mut self, cx: &mut Context<'_>) -> io::Result<Option<ConnectionStatus>> {
         loop {
-            let Outgoing { bytes, sent } = &mut self.outgoing;
+            let Outgoing { bytes, sent, progress } = &mut self.outgoing;
             while *sent < bytes.len() {
                 match self.stream.poll_write(cx, &bytes[*sent..]) {
                     Poll::Ready(Ok(0)) => return Err(io::ErrorKind::WriteZero.into()),
@@ -59,7 +76,11 @@ impl ConnectionTask {
                     Poll::Ready(Err(error)) => return Err(error),
                     Poll::Pending => {
                         // The output may stay for a long time, so its spare capacity is freed.
-                        bytes.shrink_to(KEPT_MAX);
+                        // Cutting off a small tail would instead leave a hole in the heap that is
+                        // just too small for the next reply of the same size.
+                        if bytes.capacity() - bytes.len() > bytes.len() / 8 {
+                            bytes.shrink_to(KEPT_MAX);
+                        }
                         return Ok(None);
                     }
                 }
@@ -68,7 +89,7 @@ impl ConnectionTask {
                 return Ok(None);
             }
             self.has_progressed |= *sent > 0;
-            *sent = 0;
+            (*sent, *progress) = (0, None);
             bytes.clear();
             if bytes.capacity() > KEPT_MAX {
                 *bytes = Vec::new();
@@ -104,5 +125,7 @@ impl ConnectionTask {
     }
 }
 
+/// A few bytes at a time are not enough to keep memory that others wait for.
+const PROGRESS_MIN_BYTES: usize = 32 << 10;
 /// The largest output buffer that an idle connection keeps, in bytes.
 const KEPT_MAX: usize = 1024;

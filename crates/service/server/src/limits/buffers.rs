@@ -1,12 +1,16 @@
-//! The memory in the buffers of all connections, and the choice of the connections to close when it
-//! exceeds its limit.
+//! The memory in the buffers of all connections, and what happens when it reaches its limit.
 //!
 //! Buffers are counted in multiples of [`GRANULE`], rounded down, and only when a task waits or the
 //! member adds output. A client with ordinary requests therefore never writes to this shared state.
 //!
-//! The loser is the connection with the largest product of its bytes and the time for which it has
-//! not made progress. A client that is reading one large reply thus outlives clients that hold less
-//! and read nothing.
+//! Replies get backpressure. While the buffers are full, connections with a large reply wait in a
+//! queue, and take one turn each as memory is freed. A task counts its buffers before it gives up
+//! its worker, so the limit is exceeded by about one reply per worker. A holder of replies is closed
+//! only by its own task, if its client stops reading (`connection/room.rs`).
+//!
+//! Events and input cannot wait, so they have a hard limit: what the replies leave, but at least
+//! half of the limit. The loser is the connection with the largest product of such bytes and the
+//! time for which it has not made progress.
 //!
 //! Large requests are not left to that rule: a connection reserves room before it receives the rest
 //! of one, and waits while there is none. It loses the reservation only if it stops sending while
@@ -16,7 +20,10 @@ use crate::sync::lock;
 use crate::table::State;
 use base::{ConnectionId, Time};
 use sorted::{SortedMap, StableSort};
+use std::collections::VecDeque;
 use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Waker;
 use std::time::Duration;
 
 /// The connections that have large buffers. No other lock is taken while its lock is held.
@@ -24,14 +31,25 @@ use std::time::Duration;
 #[repr(align(128))]
 pub(crate) struct Buffers {
     bytes_max: usize,
+    is_short: Flag,
     holders: Mutex<Holders>,
 }
 
+/// A flag that every batch reads, so it has its own cache line.
+#[derive(Debug, Default)]
+#[repr(align(128))]
+struct Flag(AtomicBool);
+
 #[derive(Debug, Default)]
 struct Holders {
-    /// The bytes of each connection, and when it last made progress.
+    /// The bytes of each connection that the hard limit applies to, and when it last made progress.
     held: SortedMap<ConnectionId, (usize, Time)>,
     held_bytes: usize,
+    /// The other bytes of each connection: replies, and all that a loser has not freed yet.
+    exempt: SortedMap<ConnectionId, usize>,
+    exempt_bytes: usize,
+    /// The connections that wait for room for a reply, oldest first.
+    queue: VecDeque<(ConnectionId, Waker)>,
     /// The size of each large request that is being received, and since when the server has been
     /// waiting for its client.
     reserved: SortedMap<ConnectionId, (usize, Option<Time>)>,
@@ -43,44 +61,124 @@ struct Holders {
 pub(crate) struct Share {
     /// The buffers of the connection's task.
     pub(crate) task_bytes: usize,
+    /// The part of `task_bytes` that is output.
+    pub(crate) sending_bytes: usize,
     /// Whether the client has read all output or completed a request since the last count.
     pub(crate) has_progressed: bool,
     /// The bytes that were last added to the sum.
     counted: usize,
+    /// The output at that time, and the part of it that was subject to backpressure.
+    output: usize,
+    replies: usize,
+}
+
+/// Who has added the output since a connection was last counted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Source {
+    Task,
+    Member,
 }
 
 impl Buffers {
     pub(crate) fn new(bytes_max: usize) -> Buffers {
-        Buffers { bytes_max, holders: Mutex::default() }
+        Buffers { bytes_max, is_short: Flag::default(), holders: Mutex::default() }
     }
 
     /// The sum of all buffers.
     pub(crate) fn bytes(&self) -> usize {
-        lock(&self.holders).held_bytes
+        let holders = lock(&self.holders);
+        holders.held_bytes + holders.exempt_bytes
+    }
+
+    /// Whether a large reply must wait for [`Buffers::has_turn`].
+    #[inline]
+    pub(crate) fn is_short(&self) -> bool {
+        self.is_short.0.load(Ordering::Relaxed)
     }
 
     /// Counts a connection's buffers. Returns the connections that the caller must abort once it
-    /// has unlocked this one. They no longer count.
+    /// has unlocked this one.
     #[inline]
-    pub(crate) fn count(&self, state: &mut State, now: impl FnOnce() -> Time) -> Vec<ConnectionId> {
-        let Some(share) = &mut state.share else { return Vec::new() };
-        let bytes = (state.connection.buffered_bytes() + share.task_bytes) / GRANULE * GRANULE;
+    pub(crate) fn count(
+        &self,
+        state: &mut State,
+        source: Source,
+        now: impl FnOnce() -> Time,
+    ) -> Vec<ConnectionId> {
+        let State { share: Some(share), connection, .. } = state else { return Vec::new() };
+        let bytes = (connection.buffered_bytes() + share.task_bytes) / GRANULE * GRANULE;
         let has_progressed = std::mem::take(&mut share.has_progressed);
-        if bytes == share.counted && (bytes == 0 || !has_progressed) {
+        if bytes == 0 && share.counted == 0 {
             return Vec::new();
         }
-        share.counted = if state.connection.aborted().is_some() { 0 } else { bytes };
-        let (id, now) = (state.connection.id(), now());
+        let output = connection.output_bytes() + share.sending_bytes;
+        if connection.take_has_used_room() || source == Source::Task {
+            share.replies += output.saturating_sub(share.output);
+        }
+        (share.output, share.replies) = (output, share.replies.min(output));
+        if std::mem::replace(&mut share.counted, bytes) == bytes && !has_progressed {
+            return Vec::new();
+        }
+        let exempt = if connection.aborted().is_some() { bytes } else { share.replies.min(bytes) };
+        let (id, now) = (connection.id(), now());
         let holders = &mut *lock(&self.holders);
         let since = holders.remove(id).filter(|_| !has_progressed).unwrap_or(now);
-        holders.insert(id, share.counted, since);
-        holders.losers(self.bytes_max, now)
+        let held = (bytes - exempt) / GRANULE * GRANULE;
+        holders.insert(id, held, since);
+        holders.add_exempt(id, bytes - held);
+        let left = self.bytes_max.saturating_sub(holders.exempt_bytes);
+        let losers = holders.losers(left.max(self.bytes_max / 2), now);
+        self.publish(holders);
+        losers
     }
 
     /// Stops counting a connection.
     pub(crate) fn leave(&self, state: &mut State) {
         if state.share.take().is_some_and(|share| share.counted > 0) {
-            lock(&self.holders).remove(state.connection.id());
+            let holders = &mut *lock(&self.holders);
+            holders.remove(state.connection.id());
+            self.publish(holders);
+        }
+    }
+
+    /// Adds a connection to the queue for room. It is woken when it may have its turn.
+    pub(crate) fn enqueue(&self, id: ConnectionId, waker: Waker) {
+        let holders = &mut *lock(&self.holders);
+        holders.queue.push_back((id, waker));
+        self.publish(holders);
+    }
+
+    /// Whether a queued connection may build its reply. It then counts its buffers, and calls
+    /// [`Buffers::dequeue`].
+    pub(crate) fn has_turn(&self, id: ConnectionId) -> bool {
+        let holders = lock(&self.holders);
+        !self.is_full(&holders) && holders.queue.front().is_some_and(|(first, _)| *first == id)
+    }
+
+    /// Removes a connection from the queue for room.
+    pub(crate) fn dequeue(&self, id: ConnectionId) {
+        let holders = &mut *lock(&self.holders);
+        if let Some(at) = holders.queue.iter().position(|(queued, _)| *queued == id) {
+            holders.queue.remove(at);
+        }
+        self.publish(holders);
+    }
+
+    /// Replies can always use a quarter of the limit, so that idle input cannot block them.
+    fn is_full(&self, holders: &Holders) -> bool {
+        holders.held_bytes + holders.exempt_bytes > self.bytes_max
+            && holders.exempt_bytes > self.bytes_max / 4
+    }
+
+    /// Updates the flag after a change, and wakes the connection whose turn it is.
+    fn publish(&self, holders: &Holders) {
+        let (is_full, first) = (self.is_full(holders), holders.queue.front());
+        let is_short = is_full || first.is_some();
+        if self.is_short() != is_short {
+            self.is_short.0.store(is_short, Ordering::Relaxed);
+        }
+        if !is_full && let Some((_, waker)) = first {
+            waker.wake_by_ref();
         }
     }
 
@@ -129,7 +227,16 @@ impl Holders {
         }
     }
 
+    fn add_exempt(&mut self, id: ConnectionId, bytes: usize) {
+        if bytes > 0 {
+            let before = self.exempt.remove(&id).unwrap_or(0);
+            self.exempt.insert(id, before + bytes);
+            self.exempt_bytes += bytes;
+        }
+    }
+
     fn remove(&mut self, id: ConnectionId) -> Option<Time> {
+        self.exempt_bytes -= self.exempt.remove(&id).unwrap_or(0);
         let (bytes, since) = self.held.remove(&id)?;
         self.held_bytes -= bytes;
         Some(since)
@@ -139,7 +246,7 @@ impl Holders {
         self.reserved_bytes -= self.reserved.remove(&id).map_or(0, |(size, _)| size);
     }
 
-    /// Removes holders if the sum exceeds `bytes_max`. An eighth is freed, so that the holders are
+    /// Chooses losers if `held_bytes` exceeds `bytes_max`. An eighth is freed, so that the holders are
     /// not sorted again for each further event.
     fn losers(&mut self, bytes_max: usize, now: Time) -> Vec<ConnectionId> {
         if self.held_bytes <= bytes_max {
@@ -153,7 +260,9 @@ impl Holders {
         while self.held_bytes > bytes_max - bytes_max / 8
             && let Some((_, id)) = ranking.pop()
         {
-            self.remove(id);
+            let bytes = self.held.remove(&id).map_or(0, |(bytes, _)| bytes);
+            self.held_bytes -= bytes;
+            self.add_exempt(id, bytes);
             losers.push(id);
         }
         losers
@@ -183,6 +292,21 @@ mod tests {
         assert_eq!(holders.losers(1000, now), []);
         assert_eq!(holders.losers(999, now), [id(2)]);
         assert_eq!(holders.held_bytes, 800);
+        assert_eq!(holders.exempt_bytes, 200, "it counts until it is freed");
+    }
+
+    #[test]
+    fn waiting_connections_take_turns_in_order_once_there_is_room() {
+        let buffers = Buffers::new(300);
+        buffers.holders.lock().unwrap().add_exempt(id(9), 301);
+        (1..=2).for_each(|slot| buffers.enqueue(id(slot), std::task::Waker::noop().clone()));
+        assert!(!buffers.has_turn(id(1)));
+        buffers.holders.lock().unwrap().remove(id(9));
+        assert!(buffers.has_turn(id(1)) && !buffers.has_turn(id(2)));
+        buffers.dequeue(id(1));
+        assert!(buffers.has_turn(id(2)) && buffers.is_short(), "a new read must not overtake it");
+        buffers.dequeue(id(2));
+        assert!(!buffers.is_short());
     }
 
     #[test]

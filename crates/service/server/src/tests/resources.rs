@@ -57,6 +57,28 @@ fn clients_that_do_not_read_are_disconnected_and_a_fast_reader_is_not() {
 }
 
 #[test]
+fn readers_of_large_replies_wait_for_each_other_and_none_is_disconnected() {
+    let running = Running::start(&[("quorate.maxBufferBytes", "2m")]);
+    Client::open(running.address).create("/big", &vec![7; 1_000_000]);
+    let mut clients: Vec<_> = (0..12).map(|_| Client::open(running.address)).collect();
+    std::thread::scope(|scope| {
+        for (n, client) in clients.iter_mut().enumerate() {
+            scope.spawn(move || {
+                // After a write, it is the member that runs the read.
+                for _ in 0..12 {
+                    if n % 2 == 0 {
+                        client.send(OpCode::SetData, |out| set("/", b"").encode(out));
+                    }
+                    client.send(OpCode::GetData, |out| get("/big", false).encode(out));
+                }
+                assert!((0..24 - n % 2 * 12).all(|_| client.answer().unwrap().header.err == 0));
+            });
+        }
+    });
+    assert_eq!(metric(&running, "client_limit_refusals"), 0);
+}
+
+#[test]
 fn one_event_for_many_watchers_stays_within_the_sum() {
     let running = Running::start(&[("quorate.maxBufferBytes", "4m")]);
     let mut watchers: Vec<_> = (0..20).map(|_| Client::open(running.address)).collect();

@@ -1,0 +1,99 @@
+//! Backpressure on replies. While the host is short of memory for buffers, a read with a large
+//! reply pauses the connection before the reply is built. The host decides when it continues.
+
+use super::{Connection, OUTBOX_PAUSE_BYTES};
+use jute::Reader;
+use tree::Tree;
+use wire::{OpCode, Page};
+
+impl Connection {
+    /// Declares that the host calls [`Connection::set_short_of_room`]. A write is then not
+    /// submitted ahead of a large read, because that read could no longer wait.
+    pub fn share_buffers(&mut self) {
+        self.shares_buffers = true;
+    }
+
+    /// Sets whether large replies must wait. Small replies wait only until the connection's earlier
+    /// output is taken.
+    #[inline]
+    pub fn set_short_of_room(&mut self, is_short: bool) {
+        self.is_short_of_room = is_short;
+    }
+
+    /// Whether a read with a large reply is paused. It runs when the host calls
+    /// [`Connection::resume`] while it is not short of room.
+    #[must_use]
+    pub fn awaits_room(&self) -> bool {
+        self.gate.awaits_room
+    }
+
+    /// Whether queued reads that could have waited for room have produced large output since the
+    /// last call. Other output of the member, such as events, is not subject to backpressure.
+    pub fn take_has_used_room(&mut self) -> bool {
+        std::mem::take(&mut self.has_used_room)
+    }
+
+    /// Whether a read must pause while the host is short of room.
+    #[cold]
+    pub(super) fn lacks_room(&self, op: OpCode, body: &[u8], tree: &Tree) -> bool {
+        self.outbox.len() >= LARGE_REPLY_BYTES || self.has_large_reply(op, body, tree)
+    }
+
+    pub(super) fn has_large_reply(&self, op: OpCode, body: &[u8], tree: &Tree) -> bool {
+        if op == OpCode::GetEphemerals {
+            return tree.ephemeral_usage(self.session).bytes >= LARGE_REPLY_BYTES;
+        }
+        let mut request = Reader::new(body);
+        if op != OpCode::MultiRead {
+            let path = request.string().ok().flatten();
+            return path.is_some_and(|path| result_size(op, &path, tree) >= LARGE_REPLY_BYTES);
+        }
+        let (mut ops, mut size) = (wire::MultiIter::new(request), 0);
+        while size < LARGE_REPLY_BYTES
+            && let Ok(Some(number)) = ops.next_op()
+            && let Some(op) = OpCode::from_number(number)
+            && let (Ok(Some(path)), Ok(_)) = (ops.reader.string(), ops.reader.bool())
+        {
+            size += size_of::<wire::Stat>() + result_size(op, &path, tree);
+        }
+        size >= LARGE_REPLY_BYTES
+    }
+
+    /// Records that queued reads have produced large output.
+    #[cold]
+    pub(super) fn note_room_used(&mut self) {
+        self.has_used_room = true;
+        // Spare capacity counts toward a limit on the process's data size. A small tail stays,
+        // because cutting it off would fragment the heap.
+        let size = self.outbox.len();
+        if size >= OUTBOX_PAUSE_BYTES && self.outbox.capacity() - size > size / 8 {
+            self.outbox.shrink_to_fit();
+        }
+    }
+}
+
+/// About the size of a read's result. Counting stops at [`LARGE_REPLY_BYTES`].
+fn result_size(op: OpCode, path: &str, tree: &Tree) -> usize {
+    let node = tree.find(path);
+    if op == OpCode::GetData {
+        node.and_then(|node| tree.data(node)).map_or(0, <[u8]>::len)
+    } else if op == OpCode::GetAcl {
+        let acl = node.and_then(|node| tree.acl(node)).unwrap_or_default();
+        acl.iter().map(|entry| size_of::<wire::Acl>() + entry.id.id.len()).sum()
+    } else if matches!(op, OpCode::GetChildren | OpCode::GetChildren2) {
+        let parent = node.or_else(|| tree.find(Page::parse(path)?.parent));
+        let mut names = parent.into_iter().flat_map(|parent| tree.children(parent));
+        let mut size = 0;
+        while size < LARGE_REPLY_BYTES
+            && let Some(name) = names.next()
+        {
+            size += size_of::<i32>() + name.len();
+        }
+        size
+    } else {
+        0
+    }
+}
+
+/// A reply of at least this size waits for room.
+pub(super) const LARGE_REPLY_BYTES: usize = 32 << 10;

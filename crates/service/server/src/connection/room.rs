@@ -1,0 +1,93 @@
+//! A connection task's part in the backpressure on replies: it waits in the queue for room, and
+//! closes its connection if the client holds memory without reading while the buffers are full.
+
+use super::{ConnectionStatus, ConnectionTask, Stream, Turn};
+use crate::limits::buffers::GRANULE;
+use keeper::Limit;
+use std::task::Context;
+use std::time::Duration;
+
+/// How far a connection is in getting room for a large reply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Room {
+    Unneeded,
+    /// It joins the queue when it has sent its output and has rested.
+    Needed,
+    Queued,
+    /// The current batch may build large replies.
+    Granted,
+}
+
+impl ConnectionTask {
+    /// Waits for room, and builds the reply in the connection's turn. Returns `None` while it waits.
+    #[cold]
+    pub(super) fn poll_room(
+        &mut self,
+        cx: &mut Context<'_>,
+        look: ConnectionStatus,
+        may_join: bool,
+    ) -> Option<Turn> {
+        if !look.awaits_room {
+            self.leave_queue();
+            return None;
+        }
+        let buffers = &self.service.hub.buffers;
+        if self.room != Room::Queued {
+            self.room = Room::Needed;
+            if !may_join {
+                return None;
+            }
+            buffers.enqueue(self.id, cx.waker().clone());
+            self.room = Room::Queued;
+        }
+        // The client's pings wait behind the read, so its silence must not end the session.
+        self.entry.lock().connection.hear(self.service.clock.now());
+        if !buffers.has_turn(self.id) {
+            self.queue_timer.tick(cx, CHECK_PERIOD);
+            return None;
+        }
+        self.room = Room::Granted;
+        let turn = self.feed(&[]);
+        self.count_buffers();
+        self.leave_queue();
+        Some(turn)
+    }
+
+    pub(super) fn leave_queue(&mut self) {
+        if matches!(std::mem::replace(&mut self.room, Room::Unneeded), Room::Queued | Room::Granted)
+        {
+            self.service.hub.buffers.dequeue(self.id);
+        }
+    }
+
+    /// Checks a client whose socket is full. Returns whether the task must take another turn.
+    ///
+    /// The task decides this itself, just after an attempt to send, so a busy server does not
+    /// mistake its own delay for the client's.
+    #[cold]
+    pub(super) fn check_reader(&mut self, cx: &mut Context<'_>) -> bool {
+        if !self.reader_timer.tick(cx, CHECK_PERIOD) || !self.service.hub.buffers.is_short() {
+            return false;
+        }
+        let stall_max = if let Stream::Plain(socket) = &self.stream {
+            self.outgoing.probe(socket);
+            STALL_MAX
+        } else {
+            TLS_STALL_MAX
+        };
+        if self.outgoing.stalled_for(self.service.clock.now()) >= stall_max {
+            let connection = &mut self.entry.lock().connection;
+            if self.outgoing.size() + connection.output_bytes() >= GRANULE {
+                connection.abort(Limit::TotalBuffers);
+            }
+        }
+        true
+    }
+}
+
+/// How often a waiting session is kept alive, and how often a reader's progress is checked.
+const CHECK_PERIOD: Duration = Duration::from_millis(100);
+/// How long a client may hold output without reading while the buffers are full.
+const STALL_MAX: Duration = Duration::from_secs(2);
+/// The same with TLS, where progress shows only when the kernel reports the socket as writable.
+const TLS_STALL_MAX: Duration = Duration::from_secs(4);
