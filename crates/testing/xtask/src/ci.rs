@@ -17,7 +17,7 @@ pub(crate) fn run(flags: &[&str]) -> Result<()> {
     let options = Options::parse(flags)?;
     let mut chosen = options.choose(steps::all(commit()?)?)?;
     if options.list {
-        chosen.iter().for_each(|step| println!("{:<24}{}", step.name, step.line));
+        chosen.iter().for_each(|step| println!("{:<25} {}", step.name, step.line));
         return Ok(());
     }
     if options.release {
