@@ -143,7 +143,8 @@ fn restore_of_many_long_acls_fits_the_log() -> Result<()> {
 
 #[test]
 fn full_tree_can_be_replaced_by_a_restore() -> Result<()> {
-    let config = Config::of(&["tickTime=500", "initLimit=20", "syncLimit=10", "quorate.maxTreeBytes=400k"]);
+    let config =
+        Config::of(&["tickTime=500", "initLimit=20", "syncLimit=10", "quorate.maxTreeBytes=400k"]);
     let kinds = [Kind::QUORATE, Kind::QUORATE, Kind::QUORATE];
     let (mut ensemble, admin) = Ensemble::new(&kinds, config)?.with_admin_servers();
     ensemble.start_all()?;

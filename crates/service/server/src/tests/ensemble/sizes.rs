@@ -1,10 +1,12 @@
 //! Tests that whatever an ensemble accepts, its members can store, transfer and read back.
 
-use super::{Ensemble, PAXOS, RAFT, ZAB, metric};
+use super::{Ensemble, PATIENCE, PAXOS, RAFT, ZAB, metric};
 use crate::settings::Settings;
 use crate::tests::Running;
-use crate::tests::client::{Client, create, word};
+use crate::tests::client::{Client, create, set, word};
 use crate::{StdDisk, recovered};
+use jute::Encode;
+use std::time::Instant;
 use wire::{CreateRequest, ErrorCode, OpCode};
 
 const TOTEM: &[(&str, &str)] = &[("engine", "totem")];
@@ -24,10 +26,25 @@ fn end_a_large_session(address: std::net::SocketAddr) {
     assert_eq!(client.call(OpCode::CloseSession, |_| {}).header.err, 0);
 }
 
+/// Writes through the member and returns its metrics. Returns `None` if it stops serving meanwhile.
+fn write_and_read_metrics(address: std::net::SocketAddr) -> Option<String> {
+    let mut client = Client::dial(address);
+    client.handshake(0, &[0; 16])?;
+    let answer = client.try_call(OpCode::SetData, |out| set("/kept", b"later").encode(out))?;
+    assert_eq!(answer.header.err, 0);
+    Some(word(address, b"mntr")).filter(|metrics| metrics.contains("zk_ephemerals_count"))
+}
+
 fn check_after_large_session(address: std::net::SocketAddr) {
-    let mut client = Client::open(address);
-    assert_eq!(client.set("/kept", b"later"), 0);
-    let metrics = word(address, b"mntr");
+    // Totem members replay their journals once the ring has formed. On a slow machine that takes
+    // longer than the token timeout, and the ring forms again.
+    let until = Instant::now() + PATIENCE;
+    let metrics = loop {
+        match write_and_read_metrics(address) {
+            Some(metrics) => break metrics,
+            None => assert!(Instant::now() < until, "{address} does not serve"),
+        }
+    };
     assert_eq!(metric(&metrics, "zk_ephemerals_count"), 0);
     assert_eq!(metric(&metrics, "zk_digest_mismatches_count"), 0);
 }
