@@ -42,6 +42,7 @@ pub(crate) struct Record {
 
 /// The fields that a node needs only if it has, or had, children.
 #[derive(Clone, Copy)]
+#[repr(C, packed(4))] // 28 bytes instead of 32
 pub(crate) struct Family {
     pub(crate) pzxid: i64,
     pub(crate) cversion: i32,
