@@ -107,8 +107,15 @@ impl Connection {
     #[must_use]
     #[inline]
     pub fn buffered_bytes(&self) -> usize {
+        self.outbox.len() + self.spare_output_bytes() + self.gate.bytes()
+    }
+
+    /// The part of [`Connection::buffered_bytes`] that is spare capacity for output.
+    #[must_use]
+    #[inline]
+    pub fn spare_output_bytes(&self) -> usize {
         // The unused half of a large buffer was never written, so it is not resident.
-        self.outbox.capacity().min(self.outbox.len() + OUTBOX_PAUSE_BYTES) + self.gate.bytes()
+        (self.outbox.capacity() - self.outbox.len()).min(OUTBOX_PAUSE_BYTES)
     }
 
     /// The size of the unanswered writes, as counted for [`ConnectionLimits::in_flight_bytes`].

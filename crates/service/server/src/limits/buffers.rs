@@ -119,7 +119,10 @@ impl Buffers {
         if std::mem::replace(&mut share.counted, bytes) == bytes && !has_progressed {
             return Vec::new();
         }
-        let exempt = if connection.aborted().is_some() { bytes } else { share.replies.min(bytes) };
+        // A few bytes after a large reply double its buffer, which is not the client's fault.
+        let spare = connection.spare_output_bytes().min(share.replies);
+        let replies = (share.replies + spare).min(bytes);
+        let exempt = if connection.aborted().is_some() { bytes } else { replies };
         let (id, now) = (connection.id(), now());
         let holders = &mut *lock(&self.holders);
         let since = holders.remove(id).filter(|_| !has_progressed).unwrap_or(now);
