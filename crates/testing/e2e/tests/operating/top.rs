@@ -33,7 +33,7 @@ fn json(arguments: &[&str]) -> Result<Value> {
 impl Fixture {
     fn start(kinds: &[Kind]) -> Result<Fixture> {
         let lines = [
-            "tickTime=500",
+            "tickTime=2000",
             "initLimit=20",
             "syncLimit=10",
             "4lw.commands.whitelist=*",

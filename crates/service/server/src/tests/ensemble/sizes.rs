@@ -92,7 +92,8 @@ fn zab_member_gets_a_snapshot_instead_of_a_record_above_its_limit() {
 #[test]
 fn full_tree_raises_the_alarm_on_all_members_until_znodes_are_deleted() {
     for engine in [ZAB, RAFT, PAXOS, TOTEM] {
-        let mut ensemble = Ensemble::start(&[engine, &[("quorate.maxTreeBytes", "1m")]].concat());
+        let options = [("quorate.maxTreeBytes", "1m"), ("tickTime", "2000")];
+        let mut ensemble = Ensemble::start(&[engine, &options].concat());
         let (_, [follower, other]) = ensemble.await_all();
         let mut client = Client::open(ensemble.members[follower].address);
         let results = [0, 1, 2, 3].map(|n| client.create(&format!("/{n}"), &vec![0; 400_000]));
