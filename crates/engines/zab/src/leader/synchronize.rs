@@ -15,7 +15,7 @@ use crate::core::{Core, tell};
 use base::{Lsn, NodeId, Zxid};
 use broadcast::{Item, LinkId, Output, View};
 use trace::Ensemble as Event;
-use wire::quorum::{Packet, PacketKind, put_packet};
+use wire::quorum::{PACKET_SIZE_MIN, Packet, PacketKind, put_packet};
 
 impl Leading {
     /// Synchronizes a learner, if it is waiting for synchronization.
@@ -198,12 +198,9 @@ pub(crate) fn choose_in_memory(core: &Core, p: Zxid, (last, decided): (Zxid, usi
 /// ZooKeeper and earlier releases can log such an entry.
 fn if_sendable<'i>(core: &Core, plan: Plan, items: impl Iterator<Item = &'i Item>) -> Plan {
     let (Plan::Diff { from, .. } | Plan::Trunc { from, .. }) = plan else { return plan };
-    let fits = |item: &Item| item.len() + PACKET_HEADER_SIZE <= core.limits.packet_size_max;
+    let fits = |item: &Item| item.len() + PACKET_SIZE_MIN <= core.limits.packet_size_max;
     if items.skip(from).all(fits) { plan } else { Plan::Snap }
 }
-
-/// The bytes of a PROPOSAL besides its entry: the type, the zxid and two lengths.
-const PACKET_HEADER_SIZE: usize = 20;
 
 /// Chooses a plan using the log on disk as well. Also returns the log entries that precede those in
 /// memory.

@@ -293,14 +293,14 @@ impl ConnectionTask {
         }
         self.unreserve();
         self.leave_queue();
-        let service = &self.service;
-        let (id, session, last_heard) = {
+        let (service, id) = (&self.service, self.id);
+        let (session, last_heard) = {
             let mut state = self.entry.lock();
             service.hub.buffers.leave(&mut state);
             let connection = &mut state.connection;
             self.log_exceeded(connection);
             self.count_if_abandoned(connection);
-            (connection.id(), connection.session(), connection.last_heard())
+            (connection.session(), connection.last_heard())
         };
         service.hub.table.remove(id);
         top::connection_closed(service, &self.entry);

@@ -9,7 +9,7 @@ use super::sketch::Sketch;
 use four_letter_words::TopRow;
 use jute::{Decode, Reader};
 use tree::Tree;
-use wire::{OpCode, RequestHeader};
+use wire::{MultiHeader, OpCode, RequestHeader};
 
 /// The requests that a worker has sampled since the latest report.
 #[derive(Debug, Default)]
@@ -46,9 +46,7 @@ fn operation(frame: &[u8]) -> Option<(OpCode, &str)> {
     let mut reader = Reader::with_length_max(frame, frame.len());
     let mut op = OpCode::from_number(RequestHeader::decode(&mut reader).ok()?.op)?;
     if matches!(op, OpCode::Multi | OpCode::MultiRead) {
-        let (header, rest) = reader.rest().split_at_checked(MULTI_HEADER_SIZE)?;
-        op = OpCode::from_number(i32::from_be_bytes(*header.first_chunk()?))?;
-        reader = Reader::with_length_max(rest, rest.len());
+        op = OpCode::from_number(MultiHeader::decode(&mut reader).ok()?.op)?;
     }
     // Only these are decoded, because other requests may begin with credentials.
     let path = WITH_PATH.contains(&op).then(|| reader.buffer().ok())???;
@@ -92,8 +90,6 @@ const WITH_PATH: [OpCode; 19] = [
     OpCode::SetData,
     OpCode::Sync,
 ];
-/// The operation, the end marker and the error code.
-const MULTI_HEADER_SIZE: usize = 9;
 const SAMPLES_PER_STEP: u32 = 256;
 /// Knuth's multiplier for MMIX.
 const MULTIPLIER: u64 = 6_364_136_223_846_793_005;
