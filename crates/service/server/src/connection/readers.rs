@@ -75,26 +75,6 @@ impl Reader {
         self.take()
     }
 
-    /// A round trip through the sockets: the client sends, and the task reads, serves and sends,
-    /// until the client has received `bytes` bytes.
-    fn exchange(&mut self, requests: &[u8], bytes: usize) {
-        let Reader { runtime, task, client, replies, .. } = self;
-        runtime.block_on(async {
-            let mut work = pin!(async {
-                client.write_all(requests).await?;
-                replies.resize(bytes, 0);
-                client.read_exact(replies).await
-            });
-            std::future::poll_fn(|cx| {
-                let ended = Pin::new(&mut *task).poll(cx).is_ready();
-                assert!(!ended, "the connection stays open");
-                work.as_mut().poll(cx)
-            })
-            .await
-            .unwrap();
-        });
-    }
-
     /// Feeds requests and takes the replies, without a socket. Returns the size of the replies in
     /// bytes.
     fn feed_and_take(&mut self, requests: &[u8]) -> usize {
@@ -107,13 +87,21 @@ impl Reader {
     fn take_turn(&mut self, mark: usize) {
         let windows = [1, 16].map(gets);
         let sizes = windows.each_ref().map(|window| self.feed_and_take(window));
-        for mark in [0, mark] {
-            MARKS[mark].0.store(1, Ordering::SeqCst);
-            for (window, size) in windows.iter().zip(sizes) {
-                (0..EXCHANGES).for_each(|_| self.exchange(window, size));
+        let Reader { runtime, task, client, replies, .. } = self;
+        // Like a worker, the reader enters its runtime only once. Entering writes to the thread's
+        // handle, which the parent thread has allocated next to the shared service.
+        runtime.block_on(async {
+            for mark in [0, mark] {
+                MARKS[mark].0.store(1, Ordering::SeqCst);
+                for (window, size) in windows.iter().zip(sizes) {
+                    replies.resize(size, 0);
+                    for _ in 0..EXCHANGES {
+                        exchange(task, client, window, replies).await;
+                    }
+                }
+                MARKS[0].0.store(1, Ordering::SeqCst);
             }
-            MARKS[0].0.store(1, Ordering::SeqCst);
-        }
+        });
     }
 
     fn feed(&mut self, frames: &[u8]) {
@@ -124,6 +112,27 @@ impl Reader {
         self.task.entry.lock().connection.take_output(&mut self.replies);
         self.replies.len()
     }
+}
+
+/// A round trip through the sockets: the client sends, and the task reads, serves and sends, until
+/// the client has filled `replies`.
+async fn exchange(
+    task: &mut ConnectionTask,
+    client: &mut TcpStream,
+    requests: &[u8],
+    replies: &mut [u8],
+) {
+    let mut work = pin!(async {
+        client.write_all(requests).await?;
+        client.read_exact(replies).await
+    });
+    std::future::poll_fn(|cx| {
+        let ended = Pin::new(&mut *task).poll(cx).is_ready();
+        assert!(!ended, "the connection stays open");
+        work.as_mut().poll(cx)
+    })
+    .await
+    .unwrap();
 }
 
 /// Returns the server's end of a new connection, the client's end, and the client's address.
