@@ -86,6 +86,12 @@ impl Acl {
     pub fn read_only() -> Vec<Acl> {
         vec![Acl { perms: perms::READ, id: Id::new("world", "anyone") }]
     }
+
+    /// The encoded size of an entry for the identity `scheme:id`, in bytes.
+    #[must_use]
+    pub fn entry_size(scheme: &str, id: &str) -> usize {
+        3 * size_of::<i32>() + scheme.len() + id.len()
+    }
 }
 
 impl Encode for Acl {

@@ -175,7 +175,7 @@ pub struct AclSize {
 impl AclSize {
     fn add_entry(&mut self, scheme: &str, id: &str) {
         self.entries += 1;
-        self.bytes += 12 + scheme.len() + id.len();
+        self.bytes += Acl::entry_size(scheme, id);
     }
 }
 

@@ -45,7 +45,8 @@ pub use clients::{Clients, NoClients};
 pub use config::{Config, LocalSessions, ReaperConfig};
 pub use connection::{
     Access, Connection, ConnectionLimits, Desk, Latency, Limit, OUTBOX_MAX_BYTES,
-    OUTBOX_PAUSE_BYTES, Reply, Stats, TURN_WORK, Tally, Then, WatchSource,
+    OUTBOX_PAUSE_BYTES, Reply, Stats, TURN_WORK, Tally, Then, WatchSource, free_spare_capacity,
+    result_size,
 };
 pub use frames::{Frame, FrameError, Frames};
 pub use keeper::{Files, Keeper, Message, Outgoing, Refused, Section, replay};

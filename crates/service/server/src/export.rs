@@ -5,16 +5,15 @@
 //! does not have that log. So if any write happened during the snapshot, this module rebuilds the
 //! state at one exact zxid from disk, and writes it as a second snapshot.
 
-use crate::environment::kib;
 use crate::hub::Hub;
-use crate::memory::ProcessLimit;
+use crate::memory::room_for_copy;
 use crate::restore::StagingDir;
 use crate::service::Service;
 use crate::snapshots;
 use base::Zxid;
 use broadcast::Store;
 use node::RecentLimits;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -54,7 +53,7 @@ pub(crate) fn snapshot(service: &Arc<Service>) -> Result<Snapshot, String> {
         );
     }
     let tree_bytes = service.hub.tree().memory();
-    if !has_memory() || !ProcessLimit::has_room_for(tree_bytes) {
+    if tree_bytes > room_for_copy() {
         return Err(
             "the tree changed during the transfer, and there is not enough memory for a copy: try \
              again when fewer clients write, or use `quorate backup --from-data`"
@@ -97,14 +96,6 @@ fn at(service: &Service, zxid: Zxid) -> Result<Snapshot, String> {
     let taken = snapshots::take(&Hub::new(tree), &StdDisk, &dir, settings.snapshot());
     let taken = taken.map_err(|(_, error)| error.to_string())?;
     opened(&dir, taken).map_err(|error| error.to_string())
-}
-
-/// Whether there is enough memory for a second tree. The machine must have as much free memory as
-/// this process uses, because the tree accounts for most of that.
-fn has_memory() -> bool {
-    let of = |path: &str, key| kib(&fs::read_to_string(path).ok()?, key);
-    let free = of("/proc/meminfo", "MemAvailable:");
-    free.zip(of("/proc/self/status", "VmRSS:")).is_none_or(|(free, used)| free > used)
 }
 
 /// How many times to try to take a snapshot during which no write happens. This applies to engines

@@ -70,12 +70,16 @@ impl ProcessLimit {
         let status = std::fs::read_to_string("/proc/self/status").ok()?;
         usize::try_from(kib(&status, self.measure)? << 10).ok()
     }
+}
 
-    /// Whether the process can allocate this many more bytes, as far as the limit shows.
-    pub(crate) fn has_room_for(bytes: usize) -> bool {
-        let room = |limit: ProcessLimit| Some((limit.bytes / 10 * 9).saturating_sub(limit.used()?));
-        ProcessLimit::of_system().and_then(room).is_none_or(|room| room >= bytes)
-    }
+/// The memory that a temporary copy of a tree may take, in bytes: half of the machine's free
+/// memory, or less if the process would come within a tenth of its limit.
+pub(crate) fn room_for_copy() -> usize {
+    let machine = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
+    let free = kib(&machine, "MemAvailable:").and_then(|kib| usize::try_from(kib << 10).ok());
+    let room = |limit: ProcessLimit| Some((limit.bytes / 10 * 9).saturating_sub(limit.used()?));
+    let rooms = [free.map(|bytes| bytes / 2), ProcessLimit::of_system().and_then(room)];
+    rooms.into_iter().flatten().min().unwrap_or(usize::MAX)
 }
 
 /// The lowest limit in bytes, its source, and its [`ProcessLimit::measure`].

@@ -45,14 +45,14 @@ pub enum RestoreError {
     Incomplete(String),
     /// There is not enough memory for a second tree.
     #[error(
-        "the snapshot needs about {needed} MiB of memory, more than half of the {available} MiB \
-         that are free: post it to another member, or use `quorate restore FILE --server HOSTS \
+        "the snapshot needs about {needed} MiB of memory, but this server can spare only \
+         {available} MiB: post it to another member, or use `quorate restore FILE --server HOSTS \
          --path /` on another machine"
     )]
     Memory {
         /// The memory that the tree would need, in MiB.
         needed: u64,
-        /// The machine's available memory, in MiB.
+        /// The memory that the server can spare, in MiB.
         available: u64,
     },
     /// The previous restore has not finished.

@@ -9,7 +9,7 @@
 //!
 //! The bodies of waiting requests share one buffer, so a waiting request needs no allocation.
 
-use super::room::LARGE_REPLY_BYTES;
+use super::room::{LARGE_REPLY_BYTES, result_size};
 use super::{Connection, Desk, Limit, OUTBOX_PAUSE_BYTES, TURN_WORK};
 use crate::submission::{Ask, Ids, Origin};
 use base::Time;
@@ -175,16 +175,16 @@ impl Gate {
         use OpCode::{
             GetChildren, GetChildren2, GetEphemerals, MultiRead, SetWatches, SetWatches2,
         };
-        let node = || tree.find(&Reader::new(body).string().ok()??);
+        let result = || {
+            let path = Reader::new(body).string().ok().flatten();
+            path.map_or(0, |path| result_size(op, &path, tree))
+        };
         let size = if op == OpCode::GetData {
-            let node = tree.has_large_nodes().then(node).flatten();
             // An earlier write of this session may be about to replace the data.
-            node.and_then(|node| tree.data(node)).map_or(0, <[u8]>::len).max(self.write_size_max)
+            let stored = if tree.has_large_nodes() { result() } else { 0 };
+            stored.max(self.write_size_max)
         } else if matches!(op, GetChildren | GetChildren2) {
-            node().map_or(0, |node| {
-                let sample = tree.children(node).next().filter(|_| shares_buffers);
-                tree.num_children(node) * sample.map_or(0, str::len).max(NAME_SIZE_EXPECTED)
-            })
+            result()
         } else if matches!(op, MultiRead | GetEphemerals | SetWatches | SetWatches2) {
             usize::MAX
         } else {
@@ -336,8 +336,6 @@ impl Connection {
 
 /// A read weighs 1, and 1 more for each this many bytes of its reply.
 const BYTES_PER_WEIGHT: usize = 16 << 10;
-/// The assumed size of a child's name in a reply.
-const NAME_SIZE_EXPECTED: usize = 32;
 /// The number of waiting requests for which an idle connection keeps capacity.
 const WAITING_KEPT: usize = 256;
 /// The maximum number of waiting requests per connection.

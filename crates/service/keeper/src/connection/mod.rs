@@ -25,6 +25,7 @@ mod set_watches;
 mod stats;
 
 pub use limits::{ConnectionLimits, Limit, TURN_WORK};
+pub use room::{free_spare_capacity, result_size};
 pub use stats::{Latency, Stats, Tally};
 
 use crate::{Config, Ids, Submissions, Watches};

@@ -63,17 +63,26 @@ impl Connection {
     #[cold]
     pub(super) fn note_room_used(&mut self) {
         self.has_used_room = true;
-        // Spare capacity counts toward a limit on the process's data size. A small tail stays,
-        // because cutting it off would fragment the heap.
-        let size = self.outbox.len();
-        if size >= OUTBOX_PAUSE_BYTES && self.outbox.capacity() - size > size / 8 {
-            self.outbox.shrink_to_fit();
+        if self.outbox.len() >= OUTBOX_PAUSE_BYTES {
+            free_spare_capacity(&mut self.outbox, 0);
         }
     }
 }
 
-/// About the size of a read's result. Counting stops at [`LARGE_REPLY_BYTES`].
-fn result_size(op: OpCode, path: &str, tree: &Tree) -> usize {
+/// Shrinks output that may stay for a long time, but not below a capacity of `kept` bytes.
+///
+/// Spare capacity counts toward a limit on the process's data size. A small tail stays, because
+/// cutting it off would leave a hole in the heap that is just too small for the next such reply.
+pub fn free_spare_capacity(output: &mut Vec<u8>, kept: usize) {
+    if output.capacity() - output.len() > output.len() / 8 {
+        output.shrink_to(kept);
+    }
+}
+
+/// About the size of a read's result, in bytes. The time is bounded: the size of a long list of
+/// children is extrapolated from its first 32 KiB.
+#[must_use]
+pub fn result_size(op: OpCode, path: &str, tree: &Tree) -> usize {
     let node = tree.find(path);
     if op == OpCode::GetData {
         node.and_then(|node| tree.data(node)).map_or(0, <[u8]>::len)
@@ -81,13 +90,15 @@ fn result_size(op: OpCode, path: &str, tree: &Tree) -> usize {
         let acl = node.and_then(|node| tree.acl(node)).unwrap_or_default();
         acl.iter().map(|entry| size_of::<wire::Acl>() + entry.id.id.len()).sum()
     } else if matches!(op, OpCode::GetChildren | OpCode::GetChildren2) {
-        let parent = node.or_else(|| tree.find(Page::parse(path)?.parent));
-        let mut names = parent.into_iter().flat_map(|parent| tree.children(parent));
+        let Some(parent) = node.or_else(|| tree.find(Page::parse(path)?.parent)) else { return 0 };
         let mut size = 0;
-        while size < LARGE_REPLY_BYTES
-            && let Some(name) = names.next()
-        {
+        for (index, name) in tree.children(parent).enumerate() {
             size += size_of::<i32>() + name.len();
+            if size >= LARGE_REPLY_BYTES {
+                // A page lists only some of the children.
+                let listed = if node.is_some() { tree.num_children(parent) } else { index + 1 };
+                return size.saturating_mul(listed) / (index + 1);
+            }
         }
         size
     } else {

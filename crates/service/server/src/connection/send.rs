@@ -75,12 +75,7 @@ impl ConnectionTask {
                     Poll::Ready(Ok(written)) => *sent += written,
                     Poll::Ready(Err(error)) => return Err(error),
                     Poll::Pending => {
-                        // The output may stay for a long time, so its spare capacity is freed.
-                        // Cutting off a small tail would instead leave a hole in the heap that is
-                        // just too small for the next reply of the same size.
-                        if bytes.capacity() - bytes.len() > bytes.len() / 8 {
-                            bytes.shrink_to(KEPT_MAX);
-                        }
+                        keeper::free_spare_capacity(bytes, KEPT_MAX);
                         return Ok(None);
                     }
                 }

@@ -2,7 +2,7 @@
 //! it in addition to the live tree.
 
 use super::RestoreError;
-use crate::environment::kib;
+use crate::memory::room_for_copy;
 use std::path::Path;
 use storage::{Compression, Error, SnapshotItem, SnapshotReader, StdDisk};
 use tree::{NODE_MEMORY, acl_memory};
@@ -39,11 +39,10 @@ pub(super) fn check(
              give the servers more memory, or raise that limit"
         )));
     }
-    let available = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let Some(available) = kib(&available, "MemAvailable:") else { return Ok(()) };
-    let needed = needed as u64 >> 10;
-    if needed <= available / 2 {
-        return Ok(());
+    let available = room_for_copy();
+    if needed > available {
+        let mib = |bytes: usize| bytes as u64 >> 20;
+        return Err(RestoreError::Memory { needed: mib(needed), available: mib(available) });
     }
-    Err(RestoreError::Memory { needed: needed >> 10, available: available >> 10 })
+    Ok(())
 }

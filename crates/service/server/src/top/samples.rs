@@ -16,9 +16,9 @@ use wire::{MultiHeader, OpCode, RequestHeader};
 pub(crate) struct Samples {
     pub(super) paths: Sketch,
     taken: u32,
-    /// The state of a linear congruential generator. Sampling at fixed distances would miss some
-    /// requests of a client that repeats a pattern.
-    random: u64,
+    /// The number of requests seen. Its hash selects the samples, because sampling at fixed
+    /// distances would miss some requests of a client that repeats a pattern.
+    seen: u64,
 }
 
 impl Samples {
@@ -28,13 +28,15 @@ impl Samples {
         let mut frames = Reader::with_length_max(frames, frames.len());
         while let Ok(Some(frame)) = frames.buffer() {
             let weight = 1_u64 << (self.taken / SAMPLES_PER_STEP).min(31);
-            self.random = self.random.wrapping_mul(MULTIPLIER).wrapping_add(1);
-            if (self.random >> 32) & (weight - 1) != 0 {
+            self.seen += 1;
+            if base::mix(self.seen) & (weight - 1) != 0 {
                 continue;
             }
             let Some((op, path)) = operation(frame) else { continue };
             self.taken += 1;
-            let bytes = (frame.len() + reply_size(op, path, tree)) as u64 * weight;
+            // The reply may not have been written yet.
+            let reply = wire::REPLY_HEADER_SIZE + keeper::result_size(op, path, tree);
+            let bytes = (frame.len() + reply) as u64 * weight;
             let used = TopRow { requests: weight, bytes, ..TopRow::default() };
             subtrees(path).for_each(|subtree| self.paths.add(subtree, &used));
         }
@@ -52,20 +54,6 @@ fn operation(frame: &[u8]) -> Option<(OpCode, &str)> {
     let path = WITH_PATH.contains(&op).then(|| reader.buffer().ok())???;
     let path = str::from_utf8(path).ok()?;
     (path.starts_with('/') && !path.contains(char::is_control)).then_some((op, path))
-}
-
-/// Estimates the size of a reply, which may not have been written yet.
-fn reply_size(op: OpCode, path: &str, tree: &Tree) -> usize {
-    let content = tree.find(path).map_or(0, |node| {
-        if op == OpCode::GetData {
-            tree.data(node).map_or(0, <[u8]>::len)
-        } else if matches!(op, OpCode::GetChildren | OpCode::GetChildren2) {
-            tree.children(node).next().map_or(0, |name| (4 + name.len()) * tree.num_children(node))
-        } else {
-            0
-        }
-    });
-    wire::REPLY_HEADER_SIZE + content
 }
 
 /// The operations whose body begins with a path.
@@ -91,8 +79,6 @@ const WITH_PATH: [OpCode; 19] = [
     OpCode::Sync,
 ];
 const SAMPLES_PER_STEP: u32 = 256;
-/// Knuth's multiplier for MMIX.
-const MULTIPLIER: u64 = 6_364_136_223_846_793_005;
 
 #[cfg(test)]
 mod tests {

@@ -43,6 +43,6 @@ pub fn request_size(step: &Step) -> usize {
         Step::Create { acl, .. } | Step::SetAcl { acl, .. } => &acl[..],
         Step::Set { .. } | Step::Delete { .. } => &[],
     };
-    let entries = acl.iter().map(|entry| 12 + entry.id.scheme.len() + entry.id.id.len());
+    let entries = acl.iter().map(|entry| wire::Acl::entry_size(&entry.id.scheme, &entry.id.id));
     step.path().len() + data + entries.sum::<usize>() + STEP_SIZE
 }
