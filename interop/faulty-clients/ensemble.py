@@ -5,6 +5,7 @@ import dataclasses
 import re
 import resource
 import shutil
+import signal
 import socket
 import subprocess
 import sys
@@ -52,6 +53,16 @@ class Member:
             self.process.kill()
             self.process.wait()
             self.process = None
+
+    @contextlib.contextmanager
+    def paused(self) -> Iterator[None]:
+        if not self.process:
+            raise CheckError(f"member {self.number} is not running")
+        self.process.send_signal(signal.SIGSTOP)
+        try:
+            yield
+        finally:
+            self.process.send_signal(signal.SIGCONT)
 
     def erase(self) -> None:
         shutil.rmtree(self.directory / "data")

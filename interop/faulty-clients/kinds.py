@@ -102,6 +102,8 @@ class Kind:
     fills_tree: bool = False
     # Whether all its requests must succeed.
     must_succeed: bool = False
+    # Whether it creates `LARGE`, and a follower then has to receive a tree beside its own.
+    needs_transfer: bool = False
 
 
 def users(count: int, length: int = 8) -> list[str]:
@@ -140,6 +142,20 @@ def fragmentation(client: Client) -> None:
         data, paths = bytes(size), client.new_paths(115_000_000 // (size + 150))
         client.run(session, (wire.create(path, data) for path in paths), depth=200)
         client.run(session, (wire.delete(path) for n, path in enumerate(paths) if n % 10))
+
+
+def fragmented_tree(client: Client) -> None:
+    """Leaves a full tree that takes twice its size, and then uses the memory for watches and responses."""
+    session = client.connect(FOLLOWER)
+    for size, count in ((1000, 120_000), (5000, 22_000)):
+        data, paths = bytes(size), client.new_paths(count)
+        client.run(session, (wire.create(path, data) for path in paths), depth=200)
+        if size == 1000:
+            client.run(session, (wire.delete(path) for n, path in enumerate(paths) if n % 4))
+    for watcher in client.connect_many([LEADER] * 3):
+        with client.tolerant():
+            client.run(watcher, (wire.watch_exists(f"{ROOT}/{id(watcher)}/{n:04000}") for n in range(10_000)))
+    unread_responses(client)
 
 
 def long_namespaces(client: Client) -> None:
@@ -310,6 +326,7 @@ KINDS = {
     "large-znodes": Kind(large_znodes, fills_tree=True),
     "small-znodes": Kind(lambda client: create_small_znodes(client, 2_000_000), fills_tree=True),
     "fragmentation": Kind(fragmentation),
+    "fragmented-tree": Kind(fragmented_tree, create_large_znode, needs_transfer=True),
     "long-namespaces": Kind(long_namespaces),
     "long-log": Kind(large_writes_to_a_large_tree),
     "watches": Kind(watches),

@@ -6,6 +6,7 @@ member rejoins with an empty disk. Finally, the data can be deleted, and creates
 """
 
 import argparse
+import contextlib
 import json
 import sys
 import time
@@ -13,9 +14,9 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
 import wire
-from ensemble import ENGINES, MEMORY_CAP, Ensemble, configured, quorate_command
+from ensemble import ENGINES, MEMORY_CAP, Ensemble, Member, configured, quorate_command
 from harness import Tally, wait_until
-from kinds import KINDS, ROOT, selected
+from kinds import KINDS, LARGE, MEGABYTE, ROOT, selected
 from ordinary import OPERATIONS, CheckError, Ordinary
 
 # The ordinary client's requests per second and session.
@@ -37,6 +38,7 @@ class Trial:
         self.ensemble.start()
         phases = {
             "faulty client": self.withstand,
+            "lagging follower": self.lag,
             "restart": self.restart,
             "state transfer": self.replace_disk,
             "deletion": self.delete_data,
@@ -95,6 +97,27 @@ class Trial:
             ordinary = len(OPERATIONS) * len(self.ensemble.members)
             self.ensemble.wait("the sessions expire", lambda: int(leader.status()["zk_global_sessions"]) <= ordinary)
 
+    def lag(self) -> None:
+        """Pauses a follower until the others no longer have the transactions that it lacks."""
+        if not KINDS[self.kind].needs_transfer or len(self.ensemble.members) == 1:
+            return
+        leader, *_, follower = self.ensemble.leader_first()
+        remaining = 150
+
+        def write() -> bool:
+            nonlocal remaining
+            # Totem may drop the connection when it excludes the follower.
+            with contextlib.suppress(OSError):
+                session = wire.Session(leader.port).established()
+                while remaining and session.call(wire.set_data(LARGE, MEGABYTE)) == "OK":
+                    remaining -= 1
+            return not remaining
+
+        with follower.paused():
+            self.ensemble.wait("the writes succeed", write)
+        self.ensemble.wait("the follower catches up", lambda: has_caught_up(follower, leader))
+        self.wait_for_agreement()
+
     def restart(self) -> None:
         before = self.wait_for_agreement()
         self.ensemble.kill()
@@ -147,6 +170,13 @@ class Trial:
         self.ensemble.wait("the members agree", agree)
         znodes, ephemerals, *_ = states.pop()
         return int(znodes) - int(ephemerals)
+
+
+def has_caught_up(follower: Member, leader: Member) -> bool:
+    try:
+        return follower.status()["Zxid"] == leader.status()["Zxid"]
+    except (CheckError, OSError):
+        return False
 
 
 def check(kind: str, ensemble: Ensemble, tally: Tally) -> None:

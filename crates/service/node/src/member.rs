@@ -333,7 +333,9 @@ impl<S: Shared> Member<S> {
             }
             self.send(now, out);
             self.perform_engine(now, out);
-            if !self.defers {
+            if self.transfer.has_discarded && self.stop_unless_fetching(out) {
+                return;
+            } else if !self.defers {
                 self.pass_gates(now);
             }
             self.members_changed();

@@ -409,14 +409,6 @@ impl Driver {
         }
     }
 
-    /// Stops the server, because the member cannot continue.
-    fn end(&mut self, reason: String) {
-        tracing::error!(reason, "stopping: the member cannot continue");
-        self.is_over = true;
-        self.failed_journal = self.journal.take();
-        self.failure.come(reason);
-    }
-
     fn send_snapshot(&mut self, link: LinkId) {
         // Throttle the transfer with pauses only if this member is serving. If it is not serving,
         // the ensemble may be unavailable until the peer has received the snapshot.

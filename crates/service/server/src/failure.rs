@@ -1,5 +1,6 @@
 //! Reports a fatal failure of the member to the program that runs the server.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::Notify;
 
@@ -11,6 +12,7 @@ pub struct Failure(Arc<Inner>);
 #[derive(Debug, Default)]
 struct Inner {
     reason: OnceLock<String>,
+    is_transient: AtomicBool,
     has_come: Notify,
 }
 
@@ -19,6 +21,17 @@ impl Failure {
     pub(crate) fn come(&self, reason: String) {
         self.0.reason.get_or_init(|| reason);
         self.0.has_come.notify_waiters();
+    }
+
+    /// Declares that a restart cures the failure that is reported next.
+    pub(crate) fn mark_transient(&self) {
+        self.0.is_transient.store(true, Ordering::Release);
+    }
+
+    /// Whether the server can be started again at once, without an operator.
+    #[must_use]
+    pub fn is_transient(&self) -> bool {
+        self.0.is_transient.load(Ordering::Acquire)
     }
 
     /// Why the server must be stopped; `None` if it has not failed.

@@ -24,7 +24,7 @@ use crate::table::{Entries, Entry, Table};
 use base::{ConnectionId, Time};
 use crossbeam_utils::sync::{ShardedLock, ShardedLockReadGuard};
 use keeper::{Clients, Connection, Limit, Watches};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tree::Tree;
@@ -38,6 +38,8 @@ pub(crate) struct Hub {
     is_sweeping: AtomicBool,
     pub(crate) table: Table,
     pub(crate) limits: ResourceLimits,
+    /// The limit for all watches that applies now; see [`Hub::share_room`].
+    watch_limit: AtomicUsize,
     pub(crate) buffers: Buffers,
     clock: Clock,
     /// Counters that are updated after the member has replied.
@@ -59,6 +61,7 @@ impl Hub {
             is_sweeping: AtomicBool::new(false),
             table: Table::default(),
             limits,
+            watch_limit: AtomicUsize::new(limits.watch_bytes),
             buffers: Buffers::new(limits.buffer_bytes),
             clock,
             counters: Mutex::default(),
@@ -85,11 +88,32 @@ impl Hub {
         }
     }
 
+    /// The limit for the watches of all connections, in bytes.
+    #[inline]
+    pub(crate) fn watch_limit(&self) -> usize {
+        self.watch_limit.load(Ordering::Relaxed)
+    }
+
+    /// Lets watches and buffers grow by at most `room` bytes together. Each keeps a quarter of its
+    /// configured limit, because the process may be large only with memory that is free for reuse.
+    pub(crate) fn share_room(&self, room: usize) {
+        let limit = |configured: usize, used: usize, share: usize| {
+            (used + share).clamp(configured / 4, configured)
+        };
+        let (watches, buffers) = (lock(&self.watches).total_usage().bytes, self.buffers.bytes());
+        let watch_limit = limit(self.limits.watch_bytes, watches, room / 3 * 2);
+        // Every batch of reads loads it, so it is written only if it changes.
+        if watch_limit != self.watch_limit() {
+            self.watch_limit.store(watch_limit, Ordering::Relaxed);
+        }
+        self.buffers.set_limit(limit(self.limits.buffer_bytes, buffers, room / 3));
+    }
+
     /// Disconnects the clients with the most watches until the sum is within its limit. The caller
     /// must hold no lock.
     pub(crate) fn limit_watches(&self) {
         loop {
-            let largest = lock(&self.watches).largest_if_above(self.limits.watch_bytes);
+            let largest = lock(&self.watches).largest_if_above(self.watch_limit());
             let Some(largest) = largest else { return };
             self.abort(largest, Limit::TotalWatches);
             lock(&self.watches).release(largest);
@@ -179,7 +203,7 @@ impl node::Shared for SharedHub {
             let mut clients = TableClients { hub, entries, touched: &mut touched, published };
             let result = act(&mut tree, &mut watches, &mut clients);
             // Reads that waited for a write may have set watches.
-            watches.enforce(hub.limits.watch_bytes, &mut clients);
+            watches.enforce(hub.watch_limit(), &mut clients);
             result
         };
         hub.wake(touched);

@@ -75,6 +75,13 @@ impl World {
                 }
             };
             self.handle(member, input)?;
+            // With small limits, every other state transfer finds no memory for two trees.
+            if let Some(host) = &mut self.sites[member].host
+                && self.options.greedy.is_some()
+                && host.member.fetches_on().is_some_and(|link| link.0.is_multiple_of(2))
+            {
+                self.reached.discarded_trees += u64::from(host.member.discard_tree());
+            }
         }
         Ok(())
     }
@@ -125,6 +132,8 @@ impl World {
                 self.reached.ended += 1;
                 self.crash(member, true);
             }
+            // The server restarts itself.
+            Output::Fatal { .. } if host.member.lacks_tree() => self.crash(member, false),
             Output::Fatal { reason } => {
                 let what = format!("member {} exited unexpectedly: {reason}", site.node.0);
                 return Err(Violation::new("member.ended", what));

@@ -17,6 +17,7 @@ fn check_every_limit_is_reached(engine: Option<EngineKind>) {
         assert!(reached.limits.contains_key(limit), "{limit} was never reached: {reached}");
     }
     assert!(reached.replayed > 0 || has_journal, "{reached}");
+    assert!(reached.discarded_trees > 0 || engine.is_none(), "{reached:?}");
     assert!(reached.snapshots_installed > 0 || engine.is_none(), "{reached}");
 }
 

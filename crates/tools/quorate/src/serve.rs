@@ -185,23 +185,24 @@ fn serve(arguments: &Arguments, loaded: Loaded) -> ExitCode {
             stop(server, signals);
             fail(FAILURE, &reason)
         }
-        Err(End::SpaceFreed) => restart(server, &site, signals),
+        Err(End::Restart(reason)) => restart(server, &site, signals, &reason),
     }
 }
 
 /// Why a server ends without a signal.
 enum End {
     Failed(String),
-    /// The disk was full, and has enough space again.
-    SpaceFreed,
+    /// The cause has passed, so the server can recover from its files.
+    Restart(String),
 }
 
 async fn end_of(server: &Server) -> End {
     let failure = server.failure();
     let (mut failed, mut freed) = (pin!(failure.wait()), pin!(server.space_freed()));
     poll_fn(|cx| match failed.as_mut().poll(cx) {
+        Poll::Ready(reason) if failure.is_transient() => Poll::Ready(End::Restart(reason)),
         Poll::Ready(reason) => Poll::Ready(End::Failed(reason)),
-        Poll::Pending => freed.as_mut().poll(cx).map(|()| End::SpaceFreed),
+        Poll::Pending => freed.as_mut().poll(cx).map(|()| End::Restart(SPACE_FREED.to_owned())),
     })
     .await
 }
@@ -214,9 +215,10 @@ fn stop(server: Server, signals: Signals) {
 
 /// Restarts the server in this process, so that its supervisor sees no exit. Executing the binary
 /// again frees the old tree, and ends any thread that could still write to the directories.
-fn restart(server: Server, site: &Site, mut signals: Signals) -> ExitCode {
-    tracing::info!("{RESTARTING}");
-    site.absence_reporter()(Some(RESTARTING.to_owned()));
+fn restart(server: Server, site: &Site, mut signals: Signals, reason: &str) -> ExitCode {
+    let message = format!("{reason}: restarting to recover from the files");
+    tracing::info!("{message}");
+    site.absence_reporter()(Some(message));
     server.stop();
     logging::flush();
     // A signal that has arrived in the meantime would be lost in the exec.
@@ -273,7 +275,7 @@ pub(crate) fn raise_file_limit() {
     }
 }
 
-const RESTARTING: &str = "the disk has enough space again: restarting to recover from the files";
+const SPACE_FREED: &str = "the disk has enough space again";
 pub(crate) const FAILURE: u8 = 1;
 pub(crate) const BAD_CONFIG: u8 = 2;
 const BAD_DATA_DIR: u8 = 3;

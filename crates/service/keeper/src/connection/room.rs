@@ -1,10 +1,11 @@
 //! Backpressure on replies. While the host is short of memory for buffers, a read with a large
 //! reply pauses the connection before the reply is built. The host decides when it continues.
 
-use super::{Connection, OUTBOX_PAUSE_BYTES};
-use jute::Reader;
+use super::{Connection, OUTBOX_PAUSE_BYTES, Reply};
+use base::Zxid;
+use jute::{Decode, Reader};
 use tree::Tree;
-use wire::{OpCode, Page};
+use wire::{OpCode, Page, RequestHeader, xid};
 
 impl Connection {
     /// Declares that the host calls [`Connection::set_short_of_room`]. A write is then not
@@ -25,6 +26,18 @@ impl Connection {
     #[must_use]
     pub fn awaits_room(&self) -> bool {
         self.gate.awaits_room
+    }
+
+    /// Answers a frame at once if it is a ping, and returns whether it is. The host calls this with
+    /// frames that it holds back while [`Connection::awaits_room`]. Clients recognize the response
+    /// by its xid, so it may overtake others.
+    pub fn answer_ping(&mut self, frame: &[u8]) -> bool {
+        let ping = RequestHeader { xid: xid::PING, op: OpCode::Ping.number() };
+        let is_ping = self.is_open() && RequestHeader::decode(&mut Reader::new(frame)) == Ok(ping);
+        if is_ping {
+            self.reply(Reply::new(xid::PING, Zxid(-1), 0), |_| Ok(()));
+        }
+        is_ping
     }
 
     /// Whether queued reads that could have waited for room have produced large output since the

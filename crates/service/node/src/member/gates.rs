@@ -64,6 +64,9 @@ impl<S: Shared> Member<S> {
             if self.keeper.diverged_at().is_some() {
                 return self.gated.clear();
             }
+            if self.transfer.has_discarded {
+                return;
+            }
             self.pass_gate(now);
             if let Some(zxid) = self.keeper.diverged_at() {
                 self.leave_diverged(now, zxid);

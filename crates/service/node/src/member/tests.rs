@@ -31,6 +31,30 @@ fn a_delivery_that_waits_for_the_disk_is_applied_if_a_state_fails_to_arrive() {
 }
 
 #[test]
+fn member_that_discards_its_tree_applies_nothing_and_stops_if_the_transfer_fails() {
+    let failure = Input::LinkDown { link: LINK, reason: String::new() };
+    let success = Input::Received { link: LINK, bytes: state(), wall: WALL };
+    for (end, has_failed) in [(failure, true), (success, false)] {
+        let deliver = |n, after| {
+            let item = entry(n, "own");
+            Output::Deliver { at: Zxid(n), context: None, item, after }
+        };
+        let first = vec![deliver(1, Lsn::ZERO), deliver(2, Lsn(1))];
+        let (mut member, shared) = start(keeper::Config::standalone(), first);
+        let out = &mut Vec::new();
+        assert!(!member.discard_tree(), "no other tree is arriving");
+        member.handle(NOW, offer(), out);
+        assert!(shared.read(|tree| tree.find("/n1").is_some()));
+        assert!(member.discard_tree());
+        member.handle(NOW, Input::Durable { upto: Lsn(1), wall: WALL }, out);
+        assert!(shared.read(|tree| tree.find("/n1").or(tree.find("/n2")).is_none()));
+        member.handle(NOW, end, out);
+        let has_stopped = out.iter().any(|output| matches!(output, crate::Output::Fatal { .. }));
+        assert_eq!((has_stopped, member.lacks_tree()), (has_failed, has_failed));
+    }
+}
+
+#[test]
 fn there_is_no_read_only_mode_while_a_state_arrives() {
     let read_only_after = Some(Duration::ZERO);
     let config = keeper::Config { read_only_after, alone: false, ..keeper::Config::standalone() };
@@ -49,9 +73,6 @@ fn there_is_no_read_only_mode_while_a_state_arrives() {
 fn link_is_closed_if_too_much_arrives_while_a_received_tree_is_written() {
     let (mut member, _) = start(keeper::Config::standalone(), Vec::new());
     member.limit_transfer_backlog(1000);
-    let mut tree = Tree::new(CONFIG);
-    tree.begin_epoch(Zxid(9));
-    let state = crate::SnapshotSender::new(&tree).next_chunk(&tree, 1 << 20).unwrap();
     member.handle(NOW, offer(), &mut Vec::new());
     let mut closes = |bytes| {
         let mut out = Vec::new();
@@ -59,7 +80,7 @@ fn link_is_closed_if_too_much_arrives_while_a_received_tree_is_written() {
         out.iter().any(|output| matches!(output, crate::Output::Close { link: LINK }))
     };
     let later = Bytes::from(vec![0; 600]);
-    assert_eq!([closes(state), closes(later.clone()), closes(later)], [false, false, true]);
+    assert_eq!([closes(state()), closes(later.clone()), closes(later)], [false, false, true]);
 }
 
 /// A transaction whose digest matches no tree.
@@ -120,6 +141,13 @@ fn start(keeper: keeper::Config, first: Vec<Output>) -> (Member<NoConnections>, 
 /// An input that makes the engine start a state transfer.
 fn offer() -> Input {
     Input::Received { link: LINK, bytes: Bytes::from_static(b"state"), wall: WALL }
+}
+
+/// The state that [`offer`] announces.
+fn state() -> Bytes {
+    let mut tree = Tree::new(CONFIG);
+    tree.begin_epoch(Zxid(9));
+    crate::SnapshotSender::new(&tree).next_chunk(&tree, 1 << 20).unwrap()
 }
 
 /// An engine that emits these outputs at startup and never finds a leader. When a peer sends it

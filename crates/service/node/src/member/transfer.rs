@@ -5,6 +5,9 @@
 //! writes a snapshot of the new tree. Once the snapshot is complete, the engine resumes on the
 //! link, and the old log is no longer valid. After a crash the disk holds either the old state or
 //! the new state.
+//!
+//! A host that has no memory for two trees may discard the old one during the transfer. The member
+//! then applies, serves and sends nothing until the transfer is complete, and stops if it fails.
 
 use super::gates::Gated;
 use super::{Member, settings};
@@ -37,6 +40,8 @@ pub(super) struct Transfer {
     pub(super) backlog_bytes_max: usize,
     fetching: Option<Fetching>,
     installing: Option<Installing>,
+    /// Whether the member's tree is an empty placeholder; see [`Member::discard_tree`].
+    pub(super) has_discarded: bool,
 }
 
 impl std::fmt::Debug for Transfer {
@@ -77,6 +82,7 @@ impl Transfer {
             backlog_bytes_max: usize::MAX,
             fetching: None,
             installing: None,
+            has_discarded: false,
         }
     }
 
@@ -93,8 +99,41 @@ impl<S: Shared> Member<S> {
         self.transfer.fetching.as_ref().map(|fetching| fetching.link)
     }
 
+    /// Frees this member's tree to make room for the one that it is receiving. Returns whether it
+    /// did. If the transfer then fails, the member stops with [`Output::Fatal`], and the host must
+    /// recover it from its files.
+    pub fn discard_tree(&mut self) -> bool {
+        let may = self.transfer.fetching.is_some() && !self.settled && !self.transfer.has_discarded;
+        if may {
+            self.transfer.has_discarded = true;
+            let empty = Tree::new(self.transfer.tree);
+            self.shared.write(|ours, _, _| *ours = empty);
+        }
+        may
+    }
+
+    /// Whether [`Member::discard_tree`] has freed the tree, and no other has replaced it yet.
+    #[must_use]
+    pub fn lacks_tree(&self) -> bool {
+        self.transfer.has_discarded
+    }
+
+    /// Stops the member if the transfer for which it discarded its tree has failed.
+    #[cold]
+    pub(super) fn stop_unless_fetching(&mut self, out: &mut Vec<Output>) -> bool {
+        if self.transfer.fetching.is_none() {
+            self.engine_out.clear();
+            let reason = "a state transfer failed after this member had freed its own tree";
+            out.push(Output::Fatal { reason: reason.to_owned() });
+        }
+        self.transfer.fetching.is_none()
+    }
+
     /// Sends the tree, after applying everything that may be applied.
     pub(super) fn send_snapshot(&mut self, now: Time, link: LinkId, out: &mut Vec<Output>) {
+        if self.transfer.has_discarded {
+            return self.close(link, out);
+        }
         self.pass_gates(now);
         if self.sends.push_state(link) {
             out.push(Output::SendSnapshot { link });
@@ -191,6 +230,7 @@ impl<S: Shared> Member<S> {
             tree.walk_exactly();
             settings::load(&mut self.keeper, &*self.engine, &mut tree);
         }
+        self.transfer.has_discarded = false;
         self.shared.write(|ours, _, _| *ours = tree);
     }
 

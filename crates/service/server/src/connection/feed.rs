@@ -133,7 +133,7 @@ impl ConnectionTask {
         }
         let work = state.connection.take_work();
         drop((state, tree));
-        if watch_bytes > service.hub.limits.watch_bytes {
+        if watch_bytes > service.hub.watch_limit() {
             service.hub.limit_watches();
         }
         (consumed, cut, work)

@@ -3,9 +3,11 @@
 
 use super::{ConnectionStatus, ConnectionTask, Stream, Turn};
 use crate::limits::buffers::GRANULE;
-use keeper::Limit;
+use keeper::{Frame, Limit};
+use std::io;
 use std::task::Context;
 use std::time::Duration;
+use tokio::io::ReadBuf;
 
 /// How far a connection is in getting room for a large reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,17 +42,42 @@ impl ConnectionTask {
             buffers.enqueue(self.id, cx.waker().clone());
             self.room = Room::Queued;
         }
-        // The client's pings wait behind the read, so its silence must not end the session.
+        // The client's pings may be behind a long pipeline, so its silence must not end the session.
         self.entry.lock().connection.hear(self.service.clock.now());
         if !buffers.has_turn(self.id) {
             self.queue_timer.tick(cx, CHECK_PERIOD);
-            return None;
+            return self.answer_pings(cx).err().map(|_| Turn::End);
         }
         self.room = Room::Granted;
         let turn = self.feed(&[]);
         self.count_buffers();
         self.leave_queue();
         Some(turn)
+    }
+
+    /// Answers the client's pings ahead of the waiting requests. A client that gets no response
+    /// would drop the connection, and its locks with it.
+    fn answer_pings(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+        let mut scratch = [0; 1024];
+        while self.input.len() < READ_AHEAD_BYTES && !self.at_end {
+            let mut buffer = ReadBuf::new(&mut scratch);
+            if self.stream.poll_read(cx, &mut buffer)?.is_pending() {
+                break;
+            }
+            self.at_end = buffer.filled().is_empty();
+            self.input.extend_from_slice(buffer.filled());
+        }
+        let (mut at, connection) = (0, &mut self.entry.lock().connection);
+        while let Ok(Frame::Payload(range)) = self.frames.next(&self.input[at..], |_| false) {
+            let frame = &self.input[at + range.start..at + range.end];
+            if connection.output_bytes() < READ_AHEAD_BYTES && connection.answer_ping(frame) {
+                self.input.drain(at..at + range.end);
+            } else {
+                at += range.end;
+            }
+        }
+        (self.needed, self.has_backlog) = (0, !self.input.is_empty());
+        Ok(())
     }
 
     pub(super) fn leave_queue(&mut self) {
@@ -75,7 +102,12 @@ impl ConnectionTask {
         } else {
             TLS_STALL_MAX
         };
-        if self.outgoing.stalled_for(self.service.clock.now()) >= stall_max {
+        // The larger a reply, the faster it must be read while others wait. Otherwise a few slow
+        // readers of very large replies would block all large reads for minutes.
+        let share =
+            if self.service.hub.buffers.is_awaited() { self.outgoing.size() / 8 } else { 0 };
+        let step = share.max(PROGRESS_MIN_BYTES);
+        if self.outgoing.stalled_for(self.service.clock.now(), step) >= stall_max {
             let connection = &mut self.entry.lock().connection;
             if self.outgoing.size() + connection.output_bytes() >= GRANULE {
                 connection.abort(Limit::TotalBuffers);
@@ -87,6 +119,10 @@ impl ConnectionTask {
 
 /// How often a waiting session is kept alive, and how often a reader's progress is checked.
 const CHECK_PERIOD: Duration = Duration::from_millis(100);
+/// How much of its input a waiting connection reads ahead. Buffers of this size are not counted.
+const READ_AHEAD_BYTES: usize = GRANULE / 2;
+/// A few bytes at a time are not enough to keep memory that others wait for.
+const PROGRESS_MIN_BYTES: usize = 32 << 10;
 /// How long a client may hold output without reading while the buffers are full.
 const STALL_MAX: Duration = Duration::from_secs(2);
 /// The same with TLS, where progress shows only when the kernel reports the socket as writable.

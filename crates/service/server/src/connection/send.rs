@@ -43,10 +43,10 @@ impl Outgoing {
         self.sent += send(stream, &self.bytes[self.sent..], SendFlags::NOSIGNAL).unwrap_or(0);
     }
 
-    /// For how long the client has read less than [`PROGRESS_MIN_BYTES`], counted from the first
-    /// call for this output.
-    pub(super) fn stalled_for(&mut self, now: Time) -> Duration {
-        let recent = self.progress.filter(|(_, sent)| self.sent < sent + PROGRESS_MIN_BYTES);
+    /// For how long the client has read less than `step` bytes, counted from the first call for
+    /// this output.
+    pub(super) fn stalled_for(&mut self, now: Time, step: usize) -> Duration {
+        let recent = self.progress.filter(|(_, sent)| self.sent < sent + step);
         now.since(self.progress.insert(recent.unwrap_or((now, self.sent))).0)
     }
 
@@ -120,7 +120,5 @@ impl ConnectionTask {
     }
 }
 
-/// A few bytes at a time are not enough to keep memory that others wait for.
-const PROGRESS_MIN_BYTES: usize = 32 << 10;
 /// The largest output buffer that an idle connection keeps, in bytes.
 const KEPT_MAX: usize = 1024;

@@ -1,4 +1,4 @@
-//! How the driver handles a write that has failed.
+//! How the driver handles a write that has failed, and a member that cannot continue.
 
 use super::Driver;
 use crate::disk_failure::DiskFailure;
@@ -16,6 +16,19 @@ impl Driver {
             self.disk_failed(error);
             self.peers.flush();
         }
+    }
+
+    /// Stops driving the member, and tells the program that runs the server.
+    pub(super) fn end(&mut self, reason: String) {
+        if std::mem::replace(&mut self.is_over, true) {
+            return;
+        }
+        tracing::error!(reason, "stopping: the member cannot continue");
+        if self.member.lacks_tree() && self.journal.is_some() {
+            self.failure.mark_transient();
+        }
+        self.failed_journal = self.journal.take();
+        self.failure.come(reason);
     }
 
     /// Stops writing, and tells the member.

@@ -1,10 +1,13 @@
-//! Lowers the tree's limit while the process is close to the memory limit of the system.
+//! Lowers the limits while the process is close to the memory limit of the system.
 //!
 //! The tree's size is an estimate that leaves out fragmentation. If a client deletes most of its
 //! small znodes and then creates larger ones, the freed memory is of no use, and the process grows
 //! although the tree does not. The allocator also keeps freed memory, so a large process alone is no
 //! reason to refuse writes. The guard therefore stops the tree only when the process is large *and
 //! grows with the tree*, and lets it continue when znodes have been deleted.
+//!
+//! A fragmented tree takes memory that the budget assigns to others. Watches and buffers therefore
+//! get only what is really left, and a state transfer frees the old tree if both do not fit.
 
 use super::Driver;
 use crate::hub::SharedHub;
@@ -70,6 +73,11 @@ impl Driver {
             return;
         };
         let Some(used) = process.used() else { return };
+        let percent = |percent: usize| process.bytes / 100 * percent;
+        self.hub.share_room(percent(CLIENTS_PERCENT).saturating_sub(used));
+        if used >= percent(DISCARD_PERCENT) && self.member.discard_tree() {
+            tracing::warn!(used, "no memory for two trees: freed the old one during the transfer");
+        }
         let before = policy.stopped_at;
         policy.review(process.bytes, used, self.hub.tree().memory());
         if policy.stopped_at != before {
@@ -111,6 +119,10 @@ const REVIEW_EVERY: Duration = Duration::from_millis(20);
 const LARGE_PERCENT: usize = 70;
 /// The growth of the process that stops the tree, and the deletions that let it continue.
 const STEP_PERCENT: usize = 2;
+/// From this share on, a member that receives a tree frees its own.
+const DISCARD_PERCENT: usize = 80;
+/// The share up to which watches and buffers may make the process grow.
+const CLIENTS_PERCENT: usize = 88;
 /// From this share on, the tree does not grow at all.
 const CRITICAL_PERCENT: usize = 90;
 

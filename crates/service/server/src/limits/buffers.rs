@@ -30,7 +30,6 @@ use std::time::Duration;
 #[derive(Debug)]
 #[repr(align(128))]
 pub(crate) struct Buffers {
-    bytes_max: usize,
     is_short: Flag,
     holders: Mutex<Holders>,
 }
@@ -42,6 +41,7 @@ struct Flag(AtomicBool);
 
 #[derive(Debug, Default)]
 struct Holders {
+    bytes_max: usize,
     /// The bytes of each connection that the hard limit applies to, and when it last made progress.
     held: SortedMap<ConnectionId, (usize, Time)>,
     held_bytes: usize,
@@ -81,7 +81,21 @@ pub(crate) enum Source {
 
 impl Buffers {
     pub(crate) fn new(bytes_max: usize) -> Buffers {
-        Buffers { bytes_max, is_short: Flag::default(), holders: Mutex::default() }
+        let holders = Mutex::new(Holders { bytes_max, ..Holders::default() });
+        Buffers { is_short: Flag::default(), holders }
+    }
+
+    /// Changes the limit for the sum.
+    pub(crate) fn set_limit(&self, bytes_max: usize) {
+        let holders = &mut *lock(&self.holders);
+        if std::mem::replace(&mut holders.bytes_max, bytes_max) != bytes_max {
+            self.publish(holders);
+        }
+    }
+
+    /// Whether any connection waits for room for a reply.
+    pub(crate) fn is_awaited(&self) -> bool {
+        !lock(&self.holders).queue.is_empty()
     }
 
     /// The sum of all buffers.
@@ -129,8 +143,8 @@ impl Buffers {
         let held = (bytes - exempt) / GRANULE * GRANULE;
         holders.insert(id, held, since);
         holders.add_exempt(id, bytes - held);
-        let left = self.bytes_max.saturating_sub(holders.exempt_bytes);
-        let losers = holders.losers(left.max(self.bytes_max / 2), now);
+        let left = holders.bytes_max.saturating_sub(holders.exempt_bytes);
+        let losers = holders.losers(left.max(holders.bytes_max / 2), now);
         self.publish(holders);
         losers
     }
@@ -155,7 +169,7 @@ impl Buffers {
     /// [`Buffers::dequeue`].
     pub(crate) fn has_turn(&self, id: ConnectionId) -> bool {
         let holders = lock(&self.holders);
-        !self.is_full(&holders) && holders.queue.front().is_some_and(|(first, _)| *first == id)
+        !holders.is_full() && holders.queue.front().is_some_and(|(first, _)| *first == id)
     }
 
     /// Removes a connection from the queue for room.
@@ -167,15 +181,9 @@ impl Buffers {
         self.publish(holders);
     }
 
-    /// Replies can always use a quarter of the limit, so that idle input cannot block them.
-    fn is_full(&self, holders: &Holders) -> bool {
-        holders.held_bytes + holders.exempt_bytes > self.bytes_max
-            && holders.exempt_bytes > self.bytes_max / 4
-    }
-
     /// Updates the flag after a change, and wakes the connection whose turn it is.
     fn publish(&self, holders: &Holders) {
-        let (is_full, first) = (self.is_full(holders), holders.queue.front());
+        let (is_full, first) = (holders.is_full(), holders.queue.front());
         let is_short = is_full || first.is_some();
         if self.is_short() != is_short {
             self.is_short.0.store(is_short, Ordering::Relaxed);
@@ -197,7 +205,7 @@ impl Buffers {
         now: Time,
     ) -> Result<(), Option<ConnectionId>> {
         let holders = &mut *lock(&self.holders);
-        if holders.reserved_bytes == 0 || holders.reserved_bytes + size <= self.bytes_max / 3 {
+        if holders.reserved_bytes == 0 || holders.reserved_bytes + size <= holders.bytes_max / 3 {
             holders.reserved.insert(id, (size, None));
             holders.reserved_bytes += size;
             return Ok(());
@@ -223,6 +231,12 @@ impl Buffers {
 }
 
 impl Holders {
+    /// Replies can always use a quarter of the limit, so that idle input cannot block them.
+    fn is_full(&self) -> bool {
+        self.held_bytes + self.exempt_bytes > self.bytes_max
+            && self.exempt_bytes > self.bytes_max / 4
+    }
+
     fn insert(&mut self, id: ConnectionId, bytes: usize, since: Time) {
         if bytes > 0 {
             self.held.insert(id, (bytes, since));

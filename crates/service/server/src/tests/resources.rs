@@ -2,10 +2,14 @@
 
 use super::Running;
 use super::client::{Client, get, set, word};
+use crate::clock::Clock;
+use crate::hub::Hub;
+use crate::limits::ResourceLimits;
 use jute::Encode;
-use std::io::Write;
+use std::io::{Read, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
-use wire::OpCode;
+use wire::{MultiHeader, OpCode, RequestHeader, xid};
 
 fn metric(running: &Running, name: &str) -> usize {
     let (text, name) = (word(running.address, b"mntr"), format!("zk_{name}\t"));
@@ -76,6 +80,52 @@ fn readers_of_large_replies_wait_for_each_other_and_none_is_disconnected() {
         }
     });
     assert_eq!(metric(&running, "client_limit_refusals"), 0);
+}
+
+#[test]
+fn slow_reader_of_a_huge_reply_gives_way_and_the_waiting_client_gets_its_pings_answered() {
+    let limits = [("quorate.maxBufferBytes", "2m"), ("quorate.maxReplyBytes", "100m")];
+    let running = Running::start(&limits);
+    let (mut slow, mut waiting) = (Client::open(running.address), Client::open(running.address));
+    slow.create("/big", &vec![7; 1_000_000]);
+    slow.send(OpCode::MultiRead, |out| {
+        for _ in 0..60 {
+            MultiHeader { op: OpCode::GetData.number(), done: false, err: -1 }.encode(out);
+            get("/big", false).encode(out);
+        }
+        MultiHeader { op: -1, done: true, err: -1 }.encode(out);
+    });
+    let is_done = AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            let mut part = vec![0; 100_000];
+            while !is_done.load(Ordering::Relaxed) && slow.stream.read_exact(&mut part).is_ok() {
+                std::thread::sleep(Duration::from_millis(100)); // 1 MB/s
+            }
+        });
+        await_metric(&running, "connection_buffer_bytes", |bytes| bytes > 50 << 20);
+        let read = waiting.send(OpCode::GetData, |out| get("/big", false).encode(out));
+        let mut ping = Vec::new();
+        RequestHeader { xid: xid::PING, op: OpCode::Ping.number() }.encode(&mut ping);
+        waiting.send_frame(&ping);
+        let xids = [(); 2].map(|()| waiting.answer().map(|answer| answer.header.xid));
+        is_done.store(true, Ordering::Relaxed);
+        assert_eq!(xids, [Some(xid::PING), Some(read)]);
+    });
+    assert_eq!(metric(&running, "client_limit_refusals"), 1);
+}
+
+#[test]
+fn watches_get_only_the_memory_that_is_left() {
+    let limits = ResourceLimits { watch_bytes: 1200, ..ResourceLimits::default() };
+    let owners = wire::OwnerRules { extended_types: true, emulate_353_ttl: false };
+    let tree = tree::Tree::new(tree::Config { digest: false, owners });
+    let hub = Hub::with_limits(tree, limits, Clock::start());
+    let limits = [3000, 900, 0, 3000].map(|room| {
+        hub.share_room(room);
+        hub.watch_limit()
+    });
+    assert_eq!(limits, [1200, 600, 300, 1200]);
 }
 
 #[test]
