@@ -38,10 +38,16 @@ impl World {
     /// Simulates an operator who changes the membership. Usually the roles of one or two nodes
     /// change.
     pub(crate) fn reconfigure(&mut self, rng: &mut Rng) -> Step {
+        // Sometimes request a membership change although none is possible now, and sometimes right
+        // after another one. The engine must refuse it.
+        let refuses = self.subject.properties.refuses_changes;
+        let is_asked = rng.one_in(4) && refuses;
+        self.request_change(is_asked, rng)?;
+        if refuses && rng.one_in(3) { self.request_change(true, rng) } else { Ok(()) }
+    }
+
+    fn request_change(&mut self, is_asked: bool, rng: &mut Rng) -> Step {
         let Some(primary) = self.primary() else { return Ok(()) };
-        // Sometimes request a membership change although none is possible now. The engine must
-        // refuse it.
-        let is_asked = rng.one_in(4) && self.subject.properties.refuses_changes;
         let mut target = self.judge.members().clone();
         let all: Vec<NodeId> = self.members.iter().map(|member| member.host.node).collect();
         let edits = if rng.one_in(4) { all.len() as u64 } else { rng.between(1, 2) };
