@@ -117,6 +117,20 @@ class Trial:
             self.ensemble.wait("the writes succeed", write)
         self.ensemble.wait("the follower catches up", lambda: has_caught_up(follower, leader))
         self.wait_for_agreement()
+        self.churn(follower)
+
+    def churn(self, compact: Member) -> None:
+        """Replaces znodes by larger ones. With Totem, the member with the compact heap admits these writes."""
+        with contextlib.suppress(OSError):
+            session = wire.Session(compact.port).established()
+            paths = [path for group in session.children(ROOT) for path in session.children(group)]
+            deletes = (wire.delete(path) for n, path in enumerate(paths) if n % 4 and path != LARGE)
+            creates = (wire.create(f"{ROOT}/large/{n}", MEGABYTE[:300_000]) for n in range(400))
+            list(session.pipeline(deletes, 200))
+            list(session.pipeline(creates, 10))
+        members = self.ensemble.members
+        self.ensemble.wait("all members catch up", lambda: all(has_caught_up(it, compact) for it in members))
+        self.wait_for_agreement()
 
     def restart(self) -> None:
         before = self.wait_for_agreement()

@@ -197,6 +197,7 @@ impl Driver {
         if let Some(input) = snapshot {
             self.is_installing = false;
             self.handle(input);
+            self.finish_compaction();
         }
         if timer && self.deadline().is_some_and(|deadline| deadline <= started) {
             self.handle(Input::TimerExpired { wall: self.clock.wall() });
@@ -303,7 +304,7 @@ impl Driver {
 
     /// When the member needs `Input::TimerExpired`.
     pub(crate) fn deadline(&self) -> Option<Time> {
-        self.member.deadline()
+        self.member.deadline().filter(|_| !self.is_over)
     }
 
     /// Replaces the tree, first on disk and then in memory. Earlier requests are made durable and

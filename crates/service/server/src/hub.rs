@@ -96,7 +96,8 @@ impl Hub {
 
     /// Lets watches and buffers grow by at most `room` bytes together. Each keeps a quarter of its
     /// configured limit, because the process may be large only with memory that is free for reuse.
-    pub(crate) fn share_room(&self, room: usize) {
+    /// Returns the bytes that they use.
+    pub(crate) fn share_room(&self, room: usize) -> usize {
         let limit = |configured: usize, used: usize, share: usize| {
             (used + share).clamp(configured / 4, configured)
         };
@@ -107,6 +108,7 @@ impl Hub {
             self.watch_limit.store(watch_limit, Ordering::Relaxed);
         }
         self.buffers.set_limit(limit(self.limits.buffer_bytes, buffers, room / 3));
+        watches + buffers
     }
 
     /// Disconnects the clients with the most watches until the sum is within its limit. The caller

@@ -231,6 +231,9 @@ impl ConnectionTask {
             return if is_done { Turn::End } else { self.wait(cx, sent_all) };
         }
         let is_unread = self.outgoing.size() + look.output_bytes >= OUTBOX_PAUSE_BYTES;
+        if is_unread && self.read_ahead(cx).is_err() {
+            return Turn::End;
+        }
         if !wants_more
             || is_resting
             || is_unread

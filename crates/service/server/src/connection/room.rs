@@ -42,8 +42,6 @@ impl ConnectionTask {
             buffers.enqueue(self.id, cx.waker().clone());
             self.room = Room::Queued;
         }
-        // The client's pings may be behind a long pipeline, so its silence must not end the session.
-        self.entry.lock().connection.hear(self.service.clock.now());
         if !buffers.has_turn(self.id) {
             self.queue_timer.tick(cx, CHECK_PERIOD);
             return self.answer_pings(cx).err().map(|_| Turn::End);
@@ -58,16 +56,12 @@ impl ConnectionTask {
     /// Answers the client's pings ahead of the waiting requests. A client that gets no response
     /// would drop the connection, and its locks with it.
     fn answer_pings(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
-        let mut scratch = [0; 1024];
-        while self.input.len() < READ_AHEAD_BYTES && !self.at_end {
-            let mut buffer = ReadBuf::new(&mut scratch);
-            if self.stream.poll_read(cx, &mut buffer)?.is_pending() {
-                break;
-            }
-            self.at_end = buffer.filled().is_empty();
-            self.input.extend_from_slice(buffer.filled());
-        }
+        self.read_ahead(cx)?;
         let (mut at, connection) = (0, &mut self.entry.lock().connection);
+        // Behind a long pipeline the pings cannot be seen, so silence must not end the session.
+        if self.input.len() >= READ_AHEAD_BYTES && !self.at_end {
+            connection.hear(self.service.clock.now());
+        }
         while let Ok(Frame::Payload(range)) = self.frames.next(&self.input[at..], |_| false) {
             let frame = &self.input[at + range.start..at + range.end];
             if connection.output_bytes() < READ_AHEAD_BYTES && connection.answer_ping(frame) {
@@ -76,7 +70,27 @@ impl ConnectionTask {
                 at += range.end;
             }
         }
-        (self.needed, self.has_backlog) = (0, !self.input.is_empty());
+        self.has_backlog &= !self.input.is_empty();
+        Ok(())
+    }
+
+    /// Receives a little input that the connection cannot process yet. It shows that the client is
+    /// alive.
+    #[cold]
+    pub(super) fn read_ahead(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
+        let (mut scratch, before) = ([0; 1024], self.input.len());
+        while self.input.len() < READ_AHEAD_BYTES && !self.at_end {
+            let mut buffer = ReadBuf::new(&mut scratch);
+            if self.stream.poll_read(cx, &mut buffer)?.is_pending() {
+                break;
+            }
+            self.at_end = buffer.filled().is_empty();
+            self.input.extend_from_slice(buffer.filled());
+        }
+        if self.input.len() > before {
+            (self.needed, self.has_backlog) = (0, true);
+            self.entry.lock().connection.hear(self.service.clock.now());
+        }
         Ok(())
     }
 
@@ -117,7 +131,7 @@ impl ConnectionTask {
     }
 }
 
-/// How often a waiting session is kept alive, and how often a reader's progress is checked.
+/// How often a waiting connection and a reader's progress are checked.
 const CHECK_PERIOD: Duration = Duration::from_millis(100);
 /// How much of its input a waiting connection reads ahead. Buffers of this size are not counted.
 const READ_AHEAD_BYTES: usize = GRANULE / 2;

@@ -8,6 +8,9 @@
 //!
 //! A fragmented tree takes memory that the budget assigns to others. Watches and buffers therefore
 //! get only what is really left, and a state transfer frees the old tree if both do not fit.
+//!
+//! Only the member that admits a write can refuse it, and its own heap may be compact. As a last
+//! resort, a fragmented member therefore takes a snapshot and restarts itself.
 
 use super::Driver;
 use crate::hub::SharedHub;
@@ -16,7 +19,7 @@ use crate::published::Published;
 use crate::settings::Settings;
 use base::Time;
 use keeper::WriteLimits;
-use node::Member;
+use node::{Began, Member};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -28,6 +31,10 @@ pub(crate) struct MemoryGuard {
     process: Option<ProcessLimit>,
     reviewed_at: Time,
     policy: Policy,
+    /// The size of the process at the first review.
+    initial_size: Option<usize>,
+    /// Whether the member has stopped, and the server restarts when the snapshot has ended.
+    is_compacting: bool,
 }
 
 #[derive(Debug, Default)]
@@ -53,7 +60,8 @@ impl MemoryGuard {
         member.limit_transfer_backlog(settings.peer_queue_bytes() / 2);
         published.tree_limit.store(limits.tree_bytes, Ordering::Relaxed);
         let (process, policy) = (ProcessLimit::of_system(), Policy::default());
-        MemoryGuard { limits, process, reviewed_at: Time::ZERO, policy }
+        let (reviewed_at, initial_size, is_compacting) = (Time::ZERO, None, false);
+        MemoryGuard { limits, process, reviewed_at, policy, initial_size, is_compacting }
     }
 }
 
@@ -67,25 +75,80 @@ impl Driver {
         }
     }
 
+    /// Has the server restart if it was waiting for this snapshot to do so.
+    pub(super) fn finish_compaction(&mut self) {
+        if self.memory_guard.is_compacting {
+            self.failure.mark_transient();
+            self.failure.come("the memory is fragmented".to_owned());
+        }
+    }
+
+    /// Stops the member, so that the process grows no further, and takes a snapshot. Without one,
+    /// the restart would replay the log and fragment the heap in the same way.
+    #[cold]
+    fn begin_compaction(&mut self, used: usize) {
+        if self.is_over || self.journal.is_none() {
+            return;
+        }
+        match self.member.checkpoint(self.clock.now()) {
+            Began::Unsettled => return,
+            Began::Yes => self.snapshot_due = true,
+            Began::Busy => {}
+        }
+        tracing::warn!(
+            used,
+            "the memory is fragmented and nearly full: restarting after a snapshot"
+        );
+        (self.is_over, self.memory_guard.is_compacting) = (true, true);
+        self.failed_journal = self.journal.take();
+    }
+
     fn review_memory(&mut self) {
-        let MemoryGuard { limits, process: Some(process), policy, .. } = &mut self.memory_guard
+        let MemoryGuard { limits, process: Some(process), policy, initial_size, .. } =
+            &mut self.memory_guard
         else {
             return;
         };
         let Some(used) = process.used() else { return };
         let percent = |percent: usize| process.bytes / 100 * percent;
-        self.hub.share_room(percent(CLIENTS_PERCENT).saturating_sub(used));
+        let clients = self.hub.share_room(percent(CLIENTS_PERCENT).saturating_sub(used));
         if used >= percent(DISCARD_PERCENT) && self.member.discard_tree() {
             tracing::warn!(used, "no memory for two trees: freed the old one during the transfer");
         }
-        let before = policy.stopped_at;
-        policy.review(process.bytes, used, self.hub.tree().memory());
+        let (before, tree) = (policy.stopped_at, self.hub.tree().memory());
+        policy.review(process.bytes, used, tree);
+        let sizes = Sizes { used, initial: *initial_size.get_or_insert(used), tree, clients };
+        let must_compact = sizes.need_compaction(process.bytes);
         if policy.stopped_at != before {
             let mut limits = *limits;
             limits.tree_bytes = limits.tree_bytes.min(policy.stopped_at.unwrap_or(usize::MAX));
             self.member.set_write_limits(limits);
             self.published.tree_limit.store(limits.tree_bytes, Ordering::Relaxed);
         }
+        if must_compact {
+            self.begin_compaction(used);
+        }
+    }
+}
+
+/// The memory of the process, and what explains it.
+#[derive(Clone, Copy, Debug)]
+struct Sizes {
+    used: usize,
+    initial: usize,
+    tree: usize,
+    /// Watches and buffers.
+    clients: usize,
+}
+
+impl Sizes {
+    /// Whether the process is about to reach the limit `max`, and a restart would prevent that. It
+    /// would not if the data is simply too large, or if the process was as large at its start.
+    fn need_compaction(self, max: usize) -> bool {
+        let percent = |percent: usize| max / 100 * percent;
+        self.used >= percent(COMPACT_PERCENT).max(self.initial + percent(STEP_PERCENT))
+            && self.used.saturating_sub(self.tree + self.clients) >= percent(WASTED_PERCENT)
+            && self.tree >= percent(STEP_PERCENT)
     }
 }
 
@@ -125,10 +188,15 @@ const DISCARD_PERCENT: usize = 80;
 const CLIENTS_PERCENT: usize = 88;
 /// From this share on, the tree does not grow at all.
 const CRITICAL_PERCENT: usize = 90;
+/// From this share on, a fragmented member restarts.
+const COMPACT_PERCENT: usize = 93;
+/// The unexplained memory from which a member counts as fragmented. The program and the recent log
+/// entries take less.
+const WASTED_PERCENT: usize = 35;
 
 #[cfg(test)]
 mod tests {
-    use super::Policy;
+    use super::{Policy, Sizes};
 
     /// The size at which the tree is stopped after each pair of process size and tree size.
     fn stops<const N: usize>(sizes: [(usize, usize); N]) -> [Option<usize>; N] {
@@ -149,6 +217,20 @@ mod tests {
     #[test]
     fn memory_that_the_allocator_keeps_after_a_burst_does_not_stop_the_tree() {
         assert_eq!(stops([(300, 100), (850, 101), (850, 200), (860, 340)]), [None; 4]);
+    }
+
+    #[test]
+    fn member_restarts_only_if_that_frees_memory() {
+        let fragmented = Sizes { used: 940, initial: 100, tree: 300, clients: 50 };
+        assert!(fragmented.need_compaction(1000));
+        let others = [
+            Sizes { used: 920, ..fragmented },
+            Sizes { tree: 800, ..fragmented },
+            Sizes { clients: 300, ..fragmented },
+            Sizes { initial: 935, ..fragmented },
+            Sizes { tree: 1, ..fragmented },
+        ];
+        assert_eq!(others.map(|sizes| sizes.need_compaction(1000)), [false; 5]);
     }
 
     #[test]

@@ -145,7 +145,7 @@ impl<S: Read + Write> Client<S> {
         rest
     }
 
-    fn frame(&mut self) -> Option<Vec<u8>> {
+    pub(super) fn frame(&mut self) -> Option<Vec<u8>> {
         let mut length = [0; 4];
         unless_hung_up(self.stream.read_exact(&mut length))?;
         let mut frame = vec![0; usize::try_from(i32::from_be_bytes(length)).unwrap()];

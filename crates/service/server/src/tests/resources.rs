@@ -82,19 +82,67 @@ fn readers_of_large_replies_wait_for_each_other_and_none_is_disconnected() {
     assert_eq!(metric(&running, "client_limit_refusals"), 0);
 }
 
-#[test]
-fn slow_reader_of_a_huge_reply_gives_way_and_the_waiting_client_gets_its_pings_answered() {
-    let limits = [("quorate.maxBufferBytes", "2m"), ("quorate.maxReplyBytes", "100m")];
-    let running = Running::start(&limits);
-    let (mut slow, mut waiting) = (Client::open(running.address), Client::open(running.address));
-    slow.create("/big", &vec![7; 1_000_000]);
-    slow.send(OpCode::MultiRead, |out| {
+fn open_for(running: &Running, timeout_ms: i32) -> Client {
+    let (mut client, mut connect) = (Client::dial(running.address), Vec::new());
+    wire::ConnectRequest::new_session(timeout_ms).encode(&mut connect);
+    client.send_frame(&connect);
+    assert!(client.frame().is_some());
+    client
+}
+
+fn ping(client: &mut Client) {
+    let mut frame = Vec::new();
+    RequestHeader { xid: xid::PING, op: OpCode::Ping.number() }.encode(&mut frame);
+    client.send_frame(&frame);
+}
+
+fn ask_for_60_megabytes(running: &Running, client: &mut Client) {
+    client.create("/big", &vec![7; 1_000_000]);
+    client.send(OpCode::MultiRead, |out| {
         for _ in 0..60 {
             MultiHeader { op: OpCode::GetData.number(), done: false, err: -1 }.encode(out);
             get("/big", false).encode(out);
         }
         MultiHeader { op: -1, done: true, err: -1 }.encode(out);
     });
+    await_metric(running, "connection_buffer_bytes", |bytes| bytes > 50 << 20);
+}
+
+#[test]
+fn silent_client_loses_its_session_although_its_read_waits_for_room() {
+    let limits = [("quorate.maxBufferBytes", "2m"), ("quorate.maxReplyBytes", "100m")];
+    let ticks = [("tickTime", "50"), ("maxSessionTimeout", "60000")];
+    let running = Running::start(&[limits, ticks].concat());
+    let mut holder = Client::open(running.address);
+    ask_for_60_megabytes(&running, &mut holder);
+    let mut silent = open_for(&running, 300);
+    silent.send(OpCode::GetData, |out| get("/big", false).encode(out));
+    assert!(silent.answer().is_none());
+}
+
+#[test]
+fn pings_keep_a_session_alive_while_a_large_reply_is_unread() {
+    let running = Running::start(&[("tickTime", "100"), ("maxSessionTimeout", "60000")]);
+    let mut clients = [3000, 6000].map(|timeout| open_for(&running, timeout));
+    let [reader, clock] = &mut clients;
+    ask_for_60_megabytes(&running, reader);
+    assert_eq!(clock.get("/missing", false), Err(super::NO_NODE));
+    // The silent session with the longer timeout marks the time.
+    while metric(&running, "global_sessions") == 2 {
+        ping(reader);
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    assert_eq!(clock.rest(), b"");
+    assert_eq!(reader.answer().map(|answer| answer.header.err), Some(0));
+    assert_eq!(reader.get("/missing", false), Err(super::NO_NODE));
+}
+
+#[test]
+fn slow_reader_of_a_huge_reply_gives_way_and_the_waiting_client_gets_its_pings_answered() {
+    let limits = [("quorate.maxBufferBytes", "2m"), ("quorate.maxReplyBytes", "100m")];
+    let running = Running::start(&limits);
+    let (mut slow, mut waiting) = (Client::open(running.address), Client::open(running.address));
+    ask_for_60_megabytes(&running, &mut slow);
     let is_done = AtomicBool::new(false);
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -103,11 +151,8 @@ fn slow_reader_of_a_huge_reply_gives_way_and_the_waiting_client_gets_its_pings_a
                 std::thread::sleep(Duration::from_millis(100)); // 1 MB/s
             }
         });
-        await_metric(&running, "connection_buffer_bytes", |bytes| bytes > 50 << 20);
         let read = waiting.send(OpCode::GetData, |out| get("/big", false).encode(out));
-        let mut ping = Vec::new();
-        RequestHeader { xid: xid::PING, op: OpCode::Ping.number() }.encode(&mut ping);
-        waiting.send_frame(&ping);
+        ping(&mut waiting);
         let xids = [(); 2].map(|()| waiting.answer().map(|answer| answer.header.xid));
         is_done.store(true, Ordering::Relaxed);
         assert_eq!(xids, [Some(xid::PING), Some(read)]);
