@@ -184,8 +184,9 @@ const LARGE_PERCENT: usize = 70;
 const STEP_PERCENT: usize = 2;
 /// From this share on, a member that receives a tree frees its own.
 const DISCARD_PERCENT: usize = 80;
-/// The share up to which watches and buffers may make the process grow.
-const CLIENTS_PERCENT: usize = 88;
+/// The share up to which watches and buffers may make the process grow. It leaves room for their
+/// minimum limits, so that they never cause a restart.
+const CLIENTS_PERCENT: usize = 84;
 /// From this share on, the tree does not grow at all.
 const CRITICAL_PERCENT: usize = 90;
 /// From this share on, a fragmented member restarts.
