@@ -200,7 +200,7 @@ fn a_restore_beside_zookeeper_survives_the_loss_of_members() -> Result<()> {
     Client::open(ensemble.address(1))?.perform(create("/old", 0))?;
     // The leader is a ZooKeeper server, which rejects an ACL whose scheme it does not know.
     let refused = restore(admin[0], &snapshot(1, &[(1, foreign_list())])?);
-    ensure!(refused.is_err_and(|error| error.to_string().contains("/list-1: the leader does not")));
+    ensure!(refused.is_err_and(|error| error.to_string().contains("/list-1: its ACL exceeds")));
     let taken = snapshot(MANY, &[(1, Acl::read_only())])?;
     // The restoring member is killed. The same POST to another member resumes the restore.
     let first = interrupted(&mut ensemble, (admin[0], 1), &taken, |ensemble| ensemble.kill(0))?;
