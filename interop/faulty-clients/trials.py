@@ -169,9 +169,15 @@ class Trial:
 
     def wait_for_agreement(self) -> int:
         """Waits until all members report the same zxid and tree size. Returns the number of persistent znodes."""
+
         # Opening and closing a session are writes, so this also shows that every member can write.
-        for port in self.ensemble.ports:
-            wire.Session(port).established().call(wire.CLOSE)
+        # Totem may drop the connection while it forms the ring with a member that has just started.
+        def all_write() -> bool:
+            with contextlib.suppress(ConnectionError):
+                return all(wire.Session(port).established().call(wire.CLOSE) == "OK" for port in self.ensemble.ports)
+            return False
+
+        self.ensemble.wait("every member can write", all_write)
         fields = ("zk_znode_count", "zk_ephemerals_count", "zk_approximate_data_size", "Zxid")
         states: set[tuple[str, ...]] = set()
 

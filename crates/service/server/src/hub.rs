@@ -107,7 +107,9 @@ impl Hub {
         if watch_limit != self.watch_limit() {
             self.watch_limit.store(watch_limit, Ordering::Relaxed);
         }
-        self.buffers.set_limit(limit(self.limits.buffer_bytes, buffers, room / 3));
+        // Buffers exceed their limit by a few replies. That must not raise it again and again.
+        let kept = if room == 0 { 0 } else { buffers };
+        self.buffers.set_limit(limit(self.limits.buffer_bytes, kept, room / 3));
         watches + buffers
     }
 
