@@ -15,6 +15,7 @@ use base::ConnectionId;
 use metrics::{Distribution, Metrics};
 use rustc_hash::FxHashMap;
 use sorted::{SortedMap, SortedSet};
+use std::collections::BTreeSet;
 use std::ops::Bound;
 use std::sync::Arc;
 use wire::{AddWatchMode, EventType, WatcherType};
@@ -227,7 +228,7 @@ impl Watches {
 
     /// For `wchc` and `wchp`: the connections that have data watches.
     #[must_use]
-    pub fn data_connections(&self) -> SortedSet<ConnectionId> {
+    pub fn data_connections(&self) -> BTreeSet<ConnectionId> {
         self.data.connections.keys().copied().collect()
     }
 
