@@ -88,6 +88,9 @@ class Member:
             raise CheckError(f"member {self.number} does not serve")
         return fields
 
+    def has_restarted_itself(self) -> bool:
+        return "restarting after a snapshot" in (self.directory / "log").read_text(errors="replace")
+
     def last_warnings(self) -> list[str]:
         lines = (self.directory / "log").read_text(errors="replace").splitlines()
         routine = re.compile(r" INFO |^\s|^note: |^stack backtrace")

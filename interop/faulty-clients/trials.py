@@ -117,6 +117,8 @@ class Trial:
             self.ensemble.wait("the writes succeed", write)
         self.ensemble.wait("the follower catches up", lambda: has_caught_up(follower, leader))
         self.wait_for_agreement()
+        if leader.has_restarted_itself():
+            raise CheckError("the leader restarted itself, although its tree had stopped growing")
         self.churn(follower)
 
     def churn(self, compact: Member) -> None:

@@ -94,6 +94,12 @@ impl Hub {
         self.watch_limit.load(Ordering::Relaxed)
     }
 
+    /// The limits that apply now. The sums may be lower than configured; see [`Hub::share_room`].
+    pub(crate) fn current_limits(&self) -> ResourceLimits {
+        let (watch_bytes, buffer_bytes) = (self.watch_limit(), self.buffers.limit());
+        ResourceLimits { watch_bytes, buffer_bytes, ..self.limits }
+    }
+
     /// Lets watches and buffers grow by at most `room` bytes together. Each keeps a quarter of its
     /// configured limit, because the process may be large only with memory that is free for reuse.
     /// Returns the bytes that they use.

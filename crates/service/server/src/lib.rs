@@ -73,6 +73,7 @@ pub use export::Snapshot;
 pub use facts::{Facts, Measured};
 pub use failure::Failure;
 pub use handle::{Handle, Health, Refusal, Remote};
+pub use memory::has_little_memory;
 pub use migration::{MigrationError, Stopped};
 pub use node::EngineKind;
 pub use node::migration::{Moved, Standing, Survivor};

@@ -47,8 +47,13 @@ impl MemoryBudget {
     }
 
     fn percent(self, percent: usize) -> usize {
-        self.bytes / 100 * percent
+        percent_of(self.bytes, percent)
     }
+}
+
+/// A share of `bytes`. It cannot overflow.
+pub(crate) fn percent_of(bytes: usize, percent: usize) -> usize {
+    bytes / 100 * percent
 }
 
 /// The limit that the system imposes on the whole process, whatever the configured budget.
@@ -70,6 +75,15 @@ impl ProcessLimit {
         let status = std::fs::read_to_string("/proc/self/status").ok()?;
         usize::try_from(kib(&status, self.measure)? << 10).ok()
     }
+}
+
+/// Whether the system limits the process to so little memory that its threads should share one heap.
+///
+/// The queues to other members have a fixed maximum size. In a small process, their copies in the
+/// heaps of several threads can use up the margin between the guard's last resort and the limit.
+#[must_use]
+pub fn has_little_memory() -> bool {
+    system_limit().is_some_and(|(bytes, ..)| bytes < LITTLE_MEMORY)
 }
 
 /// The memory that a temporary copy of a tree may take, in bytes: half of the machine's free
@@ -123,6 +137,8 @@ fn cgroup_limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
 
 /// The budget on a system that reports no limit and no memory size.
 const UNKNOWN: u64 = 8 << 30;
+/// See [`has_little_memory`].
+const LITTLE_MEMORY: u64 = 2 << 30;
 
 #[cfg(test)]
 mod tests {

@@ -8,6 +8,7 @@ const EVERYWHERE: &str = "sorted";
 #[rustfmt::skip]
 pub(crate) const LAYERS: &[(&str, &str)] = &[
     (EVERYWHERE, ""),
+    ("allocator", ""),
     ("base", ""),
     ("java-config", ""),
     ("jute", ""),
@@ -71,8 +72,8 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
         protocol-sim sim"),
     ("commands", "base jute wire broadcast paxos four-letter-words tree storage node web \
         quorate-group quorate-client probes quorate-tx"),
-    ("quorate", "base metrics wire trace tls config four-letter-words storage server web \
-        console quorate-client quorate-test agent sim bench lab commands"),
+    ("quorate", "allocator base metrics wire trace tls config four-letter-words storage server \
+        web console quorate-client quorate-test agent sim bench lab commands"),
 ];
 
 /// Returns an error message if the crate `from` is not allowed to depend on the crate `to`.

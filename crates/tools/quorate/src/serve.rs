@@ -94,6 +94,9 @@ pub(crate) fn key_value(text: &str) -> Result<(String, String), String> {
 
 /// Runs a server until a signal stops it.
 pub(crate) fn run(arguments: &Arguments) -> ExitCode {
+    if server::has_little_memory() {
+        allocator::use_one_arena();
+    }
     let loaded = match sources::load(arguments) {
         Ok(loaded) => loaded,
         Err(text) => {

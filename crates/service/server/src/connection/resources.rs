@@ -144,7 +144,7 @@ impl ConnectionTask {
 
     pub(super) fn log_exceeded(&self, connection: &mut Connection) {
         for exceeded in connection.take_exceeded() {
-            let (limit, max) = self.service.hub.limits.describe(exceeded);
+            let (limit, max) = self.service.hub.current_limits().describe(exceeded);
             let is_fatal = connection.aborted() == Some(exceeded);
             self.service.published.limit_log.log(LimitReached {
                 limit,

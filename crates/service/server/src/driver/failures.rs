@@ -20,15 +20,21 @@ impl Driver {
 
     /// Stops driving the member, and tells the program that runs the server.
     pub(super) fn end(&mut self, reason: String) {
-        if std::mem::replace(&mut self.is_over, true) {
+        if self.is_over {
             return;
         }
         tracing::error!(reason, "stopping: the member cannot continue");
         if self.member.lacks_tree() && self.journal.is_some() {
             self.failure.mark_transient();
         }
-        self.failed_journal = self.journal.take();
+        self.stop_member();
         self.failure.come(reason);
+    }
+
+    /// Stops the member for good: it writes nothing more.
+    pub(super) fn stop_member(&mut self) {
+        self.is_over = true;
+        self.failed_journal = self.journal.take();
     }
 
     /// Stops writing, and tells the member.

@@ -14,7 +14,7 @@
 
 use super::Driver;
 use crate::hub::SharedHub;
-use crate::memory::ProcessLimit;
+use crate::memory::{ProcessLimit, percent_of};
 use crate::published::Published;
 use crate::settings::Settings;
 use base::Time;
@@ -99,8 +99,8 @@ impl Driver {
             used,
             "the memory is fragmented and nearly full: restarting after a snapshot"
         );
-        (self.is_over, self.memory_guard.is_compacting) = (true, true);
-        self.failed_journal = self.journal.take();
+        self.memory_guard.is_compacting = true;
+        self.stop_member();
     }
 
     fn review_memory(&mut self) {
@@ -110,9 +110,9 @@ impl Driver {
             return;
         };
         let Some(used) = process.used() else { return };
-        let percent = |percent: usize| process.bytes / 100 * percent;
-        let clients = self.hub.share_room(percent(CLIENTS_PERCENT).saturating_sub(used));
-        if used >= percent(DISCARD_PERCENT) && self.member.discard_tree() {
+        let clients =
+            self.hub.share_room(percent_of(process.bytes, CLIENTS_PERCENT).saturating_sub(used));
+        if used >= percent_of(process.bytes, DISCARD_PERCENT) && self.member.discard_tree() {
             tracing::warn!(used, "no memory for two trees: freed the old one during the transfer");
         }
         let (before, tree) = (policy.stopped_at, self.hub.tree().memory());
@@ -145,32 +145,31 @@ impl Sizes {
     /// Whether the process is about to reach the limit `max`, and a restart would prevent that. It
     /// would not if the data is simply too large, or if the process was as large at its start.
     fn need_compaction(self, max: usize) -> bool {
-        let percent = |percent: usize| max / 100 * percent;
-        self.used >= percent(COMPACT_PERCENT).max(self.initial + percent(STEP_PERCENT))
-            && self.used.saturating_sub(self.tree + self.clients) >= percent(WASTED_PERCENT)
-            && self.tree >= percent(STEP_PERCENT)
+        self.used
+            >= percent_of(max, COMPACT_PERCENT).max(self.initial + percent_of(max, STEP_PERCENT))
+            && self.used.saturating_sub(self.tree + self.clients) >= percent_of(max, WASTED_PERCENT)
+            && self.tree >= percent_of(max, STEP_PERCENT)
     }
 }
 
 impl Policy {
     /// `max` is the system's limit, and `used` the memory of the process.
     fn review(&mut self, max: usize, used: usize, tree: usize) {
-        let percent = |percent: usize| max / 100 * percent;
-        if used < percent(LARGE_PERCENT) {
+        if used < percent_of(max, LARGE_PERCENT) {
             *self = Policy { tree_low: tree, ..Policy::default() };
             return;
         }
-        let step = percent(STEP_PERCENT);
+        let step = percent_of(max, STEP_PERCENT);
         self.tree_low = self.tree_low.min(tree);
         if self.stopped_at.is_some_and(|at| tree + step <= at) {
             (self.stopped_at, self.tree_low) = (None, tree);
         }
-        if used >= self.process_mark.max(percent(LARGE_PERCENT)) + step {
+        if used >= self.process_mark.max(percent_of(max, LARGE_PERCENT)) + step {
             let has_tree_grown = tree >= self.tree_low + step / 2;
             self.stopped_at = self.stopped_at.or(has_tree_grown.then_some(tree));
             (self.process_mark, self.tree_low) = (used, tree);
         }
-        if used >= percent(CRITICAL_PERCENT) {
+        if used >= percent_of(max, CRITICAL_PERCENT) {
             self.stopped_at = Some(tree);
         }
     }
@@ -185,8 +184,8 @@ const STEP_PERCENT: usize = 2;
 /// From this share on, a member that receives a tree frees its own.
 const DISCARD_PERCENT: usize = 80;
 /// The share up to which watches and buffers may make the process grow. It leaves room for their
-/// minimum limits, so that they never cause a restart.
-const CLIENTS_PERCENT: usize = 84;
+/// minimum limits and for the queues to other members.
+const CLIENTS_PERCENT: usize = 80;
 /// From this share on, the tree does not grow at all.
 const CRITICAL_PERCENT: usize = 90;
 /// From this share on, a fragmented member restarts.

@@ -85,6 +85,11 @@ impl Buffers {
         Buffers { is_short: Flag::default(), holders }
     }
 
+    /// The limit for the sum.
+    pub(crate) fn limit(&self) -> usize {
+        lock(&self.holders).bytes_max
+    }
+
     /// Changes the limit for the sum.
     pub(crate) fn set_limit(&self, bytes_max: usize) {
         let holders = &mut *lock(&self.holders);

@@ -168,7 +168,7 @@ fn watches_get_only_the_memory_that_is_left() {
     let hub = Hub::with_limits(tree, limits, Clock::start());
     let limits = [3000, 900, 0, 3000].map(|room| {
         hub.share_room(room);
-        hub.watch_limit()
+        hub.current_limits().describe(keeper::Limit::TotalWatches).1
     });
     assert_eq!(limits, [1200, 600, 300, 1200]);
 }
