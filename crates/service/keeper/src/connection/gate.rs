@@ -9,7 +9,7 @@
 //!
 //! The bodies of waiting requests share one buffer, so a waiting request needs no allocation.
 
-use super::room::{LARGE_REPLY_BYTES, result_size};
+use super::room::{AWAITED_BYTES_MAX, LARGE_REPLY_BYTES, result_size};
 use super::{Connection, Desk, Limit, OUTBOX_PAUSE_BYTES, TURN_WORK};
 use crate::submission::{Ask, Ids, Origin};
 use base::Time;
@@ -46,6 +46,8 @@ pub(super) struct Gate {
     pub(super) is_paused: bool,
     /// Whether that read is paused because the host has no room for its reply.
     pub(super) awaits_room: bool,
+    /// See [`Connection::awaited_bytes`].
+    pub(super) awaited_bytes: u32,
     /// The total weight of the waiting reads, which reflects the possible size of their replies.
     reads_weight: usize,
     /// The number of writes held here and not yet submitted to the member.
@@ -301,8 +303,9 @@ impl Connection {
         let Some(Waiting { op, body, .. }) = self.gate.waiting.front() else { return false };
         let start = self.gate.bodies_start;
         let body = &self.gate.bodies[body.start - start..body.end - start];
-        let is_large = self.has_large_reply(*op, body, tree);
-        self.gate.awaits_room = is_large;
+        let size = self.reply_size(*op, body, tree, AWAITED_BYTES_MAX).min(AWAITED_BYTES_MAX);
+        let is_large = size >= LARGE_REPLY_BYTES;
+        (self.gate.awaits_room, self.gate.awaited_bytes) = (is_large, size as u32);
         self.gate.is_paused = is_large || self.outbox.len() >= LARGE_REPLY_BYTES;
         self.gate.is_paused
     }

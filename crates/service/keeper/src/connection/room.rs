@@ -28,6 +28,12 @@ impl Connection {
         self.gate.awaits_room
     }
 
+    /// About the size of the reply that waits for room, but at most 2 MiB.
+    #[must_use]
+    pub fn awaited_bytes(&self) -> u32 {
+        self.gate.awaited_bytes
+    }
+
     /// Answers a frame at once if it is a ping, and returns whether it is. The host calls this with
     /// frames that it holds back while [`Connection::awaits_room`]. Clients recognize the response
     /// by its xid, so it may overtake others.
@@ -49,27 +55,29 @@ impl Connection {
     /// Whether a read must pause while the host is short of room.
     #[cold]
     pub(super) fn lacks_room(&self, op: OpCode, body: &[u8], tree: &Tree) -> bool {
-        self.outbox.len() >= LARGE_REPLY_BYTES || self.has_large_reply(op, body, tree)
+        self.outbox.len() >= LARGE_REPLY_BYTES
+            || self.reply_size(op, body, tree, LARGE_REPLY_BYTES) >= LARGE_REPLY_BYTES
     }
 
-    pub(super) fn has_large_reply(&self, op: OpCode, body: &[u8], tree: &Tree) -> bool {
+    /// About the size of a read's reply. A multiRead is measured only until it has `enough` bytes.
+    pub(super) fn reply_size(&self, op: OpCode, body: &[u8], tree: &Tree, enough: usize) -> usize {
         if op == OpCode::GetEphemerals {
-            return tree.ephemeral_usage(self.session).bytes >= LARGE_REPLY_BYTES;
+            return tree.ephemeral_usage(self.session).bytes;
         }
         let mut request = Reader::new(body);
         if op != OpCode::MultiRead {
             let path = request.string().ok().flatten();
-            return path.is_some_and(|path| result_size(op, &path, tree) >= LARGE_REPLY_BYTES);
+            return path.map_or(0, |path| result_size(op, &path, tree));
         }
         let (mut ops, mut size) = (wire::MultiIter::new(request), 0);
-        while size < LARGE_REPLY_BYTES
+        while size < enough
             && let Ok(Some(number)) = ops.next_op()
             && let Some(op) = OpCode::from_number(number)
             && let (Ok(Some(path)), Ok(_)) = (ops.reader.string(), ops.reader.bool())
         {
             size += size_of::<wire::Stat>() + result_size(op, &path, tree);
         }
-        size >= LARGE_REPLY_BYTES
+        size
     }
 
     /// Records that queued reads have produced large output.
@@ -121,3 +129,5 @@ pub fn result_size(op: OpCode, path: &str, tree: &Tree) -> usize {
 
 /// A reply of at least this size waits for room.
 pub(super) const LARGE_REPLY_BYTES: usize = 32 << 10;
+/// Larger replies all count as this size, which bounds the time to measure one.
+pub(super) const AWAITED_BYTES_MAX: usize = 2 << 20;

@@ -88,6 +88,8 @@ pub(crate) struct ConnectionTask {
     queue_timer: Delay,
     /// Wakes the task while its socket is full.
     reader_timer: Delay,
+    /// The bytes in the socket at the last check while the connection waited for room.
+    unread_input: u64,
     requested: Requested,
     pacing: Pacing,
     /// Bytes of large requests in flight, as counted by [`crate::limits`].
@@ -172,6 +174,7 @@ impl ConnectionTask {
             room: Room::Unneeded,
             queue_timer: Delay::default(),
             reader_timer: Delay::default(),
+            unread_input: 0,
             requested: Requested::Nothing,
             pacing: Pacing::default(),
             large: 0,

@@ -39,7 +39,8 @@ impl ConnectionTask {
             if !may_join {
                 return None;
             }
-            buffers.enqueue(self.id, cx.waker().clone());
+            let size = self.entry.lock().connection.awaited_bytes();
+            buffers.enqueue(self.id, size, self.service.clock.now(), cx.waker().clone());
             self.room = Room::Queued;
         }
         if !buffers.has_turn(self.id) {
@@ -57,9 +58,9 @@ impl ConnectionTask {
     /// would drop the connection, and its locks with it.
     fn answer_pings(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         self.read_ahead(cx)?;
+        let may_have_pinged = self.input.len() >= READ_AHEAD_BYTES && self.may_have_sent();
         let (mut at, connection) = (0, &mut self.entry.lock().connection);
-        // Behind a long pipeline the pings cannot be seen, so silence must not end the session.
-        if self.input.len() >= READ_AHEAD_BYTES && !self.at_end {
+        if may_have_pinged {
             connection.hear(self.service.clock.now());
         }
         while let Ok(Frame::Payload(range)) = self.frames.next(&self.input[at..], |_| false) {
@@ -72,6 +73,13 @@ impl ConnectionTask {
         }
         self.has_backlog &= !self.input.is_empty();
         Ok(())
+    }
+
+    /// Whether the client may have sent something since the last call. Behind a long pipeline its
+    /// pings cannot be read, but they lengthen the socket's queue, unless that is full.
+    fn may_have_sent(&mut self) -> bool {
+        let unread = rustix::io::ioctl_fionread(self.stream.socket()).unwrap_or(SOCKET_FULL_BYTES);
+        std::mem::replace(&mut self.unread_input, unread) != unread || unread >= SOCKET_FULL_BYTES
     }
 
     /// Receives a little input that the connection cannot process yet. It shows that the client is
@@ -135,6 +143,8 @@ impl ConnectionTask {
 const CHECK_PERIOD: Duration = Duration::from_millis(100);
 /// How much of its input a waiting connection reads ahead. Buffers of this size are not counted.
 const READ_AHEAD_BYTES: usize = GRANULE / 2;
+/// The input from which a socket may accept no more. Linux starts with a window of 64 KiB.
+const SOCKET_FULL_BYTES: u64 = 48 << 10;
 /// A few bytes at a time are not enough to keep memory that others wait for.
 const PROGRESS_MIN_BYTES: usize = 32 << 10;
 /// How long a client may hold output without reading while the buffers are full.

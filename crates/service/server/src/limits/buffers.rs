@@ -4,8 +4,9 @@
 //! member adds output. A client with ordinary requests therefore never writes to this shared state.
 //!
 //! Replies get backpressure. While the buffers are full, connections with a large reply wait in a
-//! queue, and take one turn each as memory is freed. A task counts its buffers before it gives up
-//! its worker, so the limit is exceeded by about one reply per worker. A holder of replies is closed
+//! queue, and take one turn each as memory is freed. Smaller replies go first, so that clients with
+//! the largest ones do not starve the others. A task counts its buffers before it gives up its
+//! worker, so the limit is exceeded by about one reply per worker. A holder of replies is closed
 //! only by its own task, if its client stops reading (`connection/room.rs`).
 //!
 //! Events and input cannot wait, so they have a hard limit: what the replies leave, but at least
@@ -48,12 +49,21 @@ struct Holders {
     /// The other bytes of each connection: replies, and all that a loser has not freed yet.
     exempt: SortedMap<ConnectionId, usize>,
     exempt_bytes: usize,
-    /// The connections that wait for room for a reply, oldest first.
-    queue: VecDeque<(ConnectionId, Waker)>,
+    /// The connections that wait for room for a reply, in the order of their rank.
+    queue: VecDeque<Waiter>,
     /// The size of each large request that is being received, and since when the server has been
     /// waiting for its client.
     reserved: SortedMap<ConnectionId, (usize, Option<Time>)>,
     reserved_bytes: usize,
+}
+
+#[derive(Debug)]
+struct Waiter {
+    id: ConnectionId,
+    /// The time of arrival, plus a delay for the size of the reply. Only replies that arrive during
+    /// that delay can overtake it.
+    rank: Time,
+    waker: Waker,
 }
 
 /// One connection's part in the sum.
@@ -163,10 +173,12 @@ impl Buffers {
         }
     }
 
-    /// Adds a connection to the queue for room. It is woken when it may have its turn.
-    pub(crate) fn enqueue(&self, id: ConnectionId, waker: Waker) {
-        let holders = &mut *lock(&self.holders);
-        holders.queue.push_back((id, waker));
+    /// Queues a connection for room for a reply of `size` bytes. It is woken when it may have its
+    /// turn.
+    pub(crate) fn enqueue(&self, id: ConnectionId, size: u32, now: Time, waker: Waker) {
+        let (holders, rank) = (&mut *lock(&self.holders), now + DELAY_PER_BYTE * size);
+        let at = holders.queue.partition_point(|waiter| waiter.rank <= rank);
+        holders.queue.insert(at, Waiter { id, rank, waker });
         self.publish(holders);
     }
 
@@ -174,13 +186,13 @@ impl Buffers {
     /// [`Buffers::dequeue`].
     pub(crate) fn has_turn(&self, id: ConnectionId) -> bool {
         let holders = lock(&self.holders);
-        !holders.is_full() && holders.queue.front().is_some_and(|(first, _)| *first == id)
+        !holders.is_full() && holders.queue.front().is_some_and(|first| first.id == id)
     }
 
     /// Removes a connection from the queue for room.
     pub(crate) fn dequeue(&self, id: ConnectionId) {
         let holders = &mut *lock(&self.holders);
-        if let Some(at) = holders.queue.iter().position(|(queued, _)| *queued == id) {
+        if let Some(at) = holders.queue.iter().position(|waiter| waiter.id == id) {
             holders.queue.remove(at);
         }
         self.publish(holders);
@@ -193,8 +205,8 @@ impl Buffers {
         if self.is_short() != is_short {
             self.is_short.0.store(is_short, Ordering::Relaxed);
         }
-        if !is_full && let Some((_, waker)) = first {
-            waker.wake_by_ref();
+        if !is_full && let Some(first) = first {
+            first.waker.wake_by_ref();
         }
     }
 
@@ -293,6 +305,8 @@ impl Holders {
 
 /// Buffers are counted in multiples of this many bytes.
 pub(crate) const GRANULE: usize = 16 << 10;
+/// A reply of 1 MB lets small ones pass for a minute.
+const DELAY_PER_BYTE: Duration = Duration::from_micros(60);
 /// How long a client with a reservation may take for the next part of its request while others wait.
 const STALL_MAX: Duration = Duration::from_secs(1);
 
@@ -300,6 +314,7 @@ const STALL_MAX: Duration = Duration::from_secs(1);
 mod tests {
     use super::{Buffers, Holders};
     use base::{ConnectionId, Time};
+    use std::task::Waker;
 
     fn id(slot: u32) -> ConnectionId {
         ConnectionId { slot, generation: 1 }
@@ -321,7 +336,7 @@ mod tests {
     fn waiting_connections_take_turns_in_order_once_there_is_room() {
         let buffers = Buffers::new(300);
         buffers.holders.lock().unwrap().add_exempt(id(9), 301);
-        (1..=2).for_each(|slot| buffers.enqueue(id(slot), std::task::Waker::noop().clone()));
+        (1..=2).for_each(|slot| buffers.enqueue(id(slot), 100, Time::ZERO, Waker::noop().clone()));
         assert!(!buffers.has_turn(id(1)));
         buffers.holders.lock().unwrap().remove(id(9));
         assert!(buffers.has_turn(id(1)) && !buffers.has_turn(id(2)));
@@ -329,6 +344,18 @@ mod tests {
         assert!(buffers.has_turn(id(2)) && buffers.is_short(), "a new read must not overtake it");
         buffers.dequeue(id(2));
         assert!(!buffers.is_short());
+    }
+
+    #[test]
+    fn smaller_reply_overtakes_a_larger_one_for_a_limited_time() {
+        let buffers = Buffers::new(300);
+        for (slot, size, at) in [(1, 1_000_000, 0), (2, 40_000, 30_000), (3, 40_000, 60_000)] {
+            buffers.enqueue(id(slot), size, Time::from_millis(at), Waker::noop().clone());
+        }
+        for slot in [2, 1, 3] {
+            assert!(buffers.has_turn(id(slot)));
+            buffers.dequeue(id(slot));
+        }
     }
 
     #[test]

@@ -115,9 +115,15 @@ fn silent_client_loses_its_session_although_its_read_waits_for_room() {
     let running = Running::start(&[limits, ticks].concat());
     let mut holder = Client::open(running.address);
     ask_for_60_megabytes(&running, &mut holder);
-    let mut silent = open_for(&running, 300);
-    silent.send(OpCode::GetData, |out| get("/big", false).encode(out));
-    assert!(silent.answer().is_none());
+    let mut clients = [0, 600].map(|pipelined| {
+        let mut silent = open_for(&running, 300);
+        silent.send(OpCode::GetData, |out| get("/big", false).encode(out));
+        for _ in 0..pipelined {
+            silent.send(OpCode::Exists, |out| get("/missing", false).encode(out));
+        }
+        silent
+    });
+    assert!(clients.iter_mut().all(|silent| silent.answer().is_none()));
 }
 
 #[test]
