@@ -9,6 +9,7 @@ import contextlib
 import dataclasses
 import http.client
 import itertools
+import random
 import selectors
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -156,6 +157,21 @@ def fragmented_tree(client: Client) -> None:
         with client.tolerant():
             client.run(watcher, (wire.watch_exists(f"{ROOT}/{id(watcher)}/{n:04000}") for n in range(10_000)))
     unread_responses(client)
+
+
+def scattered_deletes(client: Client) -> None:
+    """The deleted znodes are neighbours in the running server's memory, but not in a tree loaded from a snapshot."""
+    session, data, paths = client.connect(FOLLOWER), bytes(4000), client.new_paths(30_000)
+    client.run(session, map(wire.create, paths), depth=200)
+    random.Random(0).shuffle(paths)
+    client.run(session, (wire.set_data(path, data) for path in paths), depth=200)
+    # These writes cause a snapshot.
+    client.run(session, (wire.set_data(paths[0], b"") for _ in range(50_000)), depth=200)
+    client.run(session, map(wire.delete, paths[:26_000]), depth=200)
+    for size, kept in ((70_000, 6), (400_000, 3), (1_000_000, 1)):
+        data, paths = bytes(size), client.new_paths(140_000_000 // size)
+        client.run(session, (wire.create(path, data) for path in paths), depth=5)
+        client.run(session, (wire.delete(path) for n, path in enumerate(paths) if n % kept))
 
 
 def long_namespaces(client: Client) -> None:
@@ -327,6 +343,7 @@ KINDS = {
     "small-znodes": Kind(lambda client: create_small_znodes(client, 2_000_000), fills_tree=True),
     "fragmentation": Kind(fragmentation),
     "fragmented-tree": Kind(fragmented_tree, create_large_znode, needs_transfer=True),
+    "scattered-deletes": Kind(scattered_deletes),
     "long-namespaces": Kind(long_namespaces),
     "long-log": Kind(large_writes_to_a_large_tree),
     "watches": Kind(watches),

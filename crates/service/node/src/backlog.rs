@@ -1,9 +1,10 @@
-//! Limits the log that no snapshot covers, for engines that load all of that log at startup.
+//! Limits the log that no snapshot covers, because a start may need as much memory as that log has.
 //!
-//! Raft, Paxos and Totem cannot apply their log at startup, because they do not know yet which
-//! entries are committed. They hold it in memory, so a member whose log has grown beyond its memory
-//! could never start again. A snapshot is therefore due at half the limit, and at the limit the
-//! host delays large writes until the snapshot is complete.
+//! Raft, Paxos and Totem hold the log in memory, because they do not know yet which entries are
+//! committed. ZAB and a standalone server apply it at once, but the deletes in it may free no usable
+//! memory, because a loaded tree has another layout than the one that they were first applied to. A
+//! member with too long a log could never start again. A snapshot is therefore due at half the
+//! limit, and at the limit the host delays large writes until the snapshot is complete.
 
 /// The size of the log since the start of the last complete snapshot.
 #[derive(Debug)]

@@ -91,8 +91,8 @@ fn memory(service: &Service) -> Option<String> {
     if max < service.settings.write_limits().tree_bytes {
         return Some(format!(
             "the process is close to its memory limit, so the tree cannot grow beyond {max} bytes: \
-             delete znodes, restart the servers one at a time to compact their memory, or give \
-             them more"
+             delete znodes, give the servers more memory, or compact it: on one server at a time, \
+             take a snapshot and restart"
         ));
     }
     let state = match used {

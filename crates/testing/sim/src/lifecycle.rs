@@ -256,9 +256,7 @@ impl World {
         }
         if let Some(greedy) = &self.options.greedy {
             running.set_write_limits(greedy.writes[member]);
-            if self.options.has_journal() {
-                running.limit_log(greedy.log_bytes);
-            }
+            running.limit_log(greedy.log_bytes);
         }
         let site = &mut self.sites[member];
         if let (Some(ensemble), Some(files)) = (&self.options.ensemble, &self.files) {

@@ -12,9 +12,9 @@ impl<S: Shared> Member<S> {
         self.keeper.set_write_limits(limits);
     }
 
-    /// Limits the bytes of log that no snapshot covers, which [`crate::recover_slots`] loads into
-    /// memory. The member takes a snapshot at half the limit. The host must enforce the limit
-    /// itself: see [`Member::is_log_full`]. By default there is no limit.
+    /// Limits the bytes of log that no snapshot covers, which the next start must load or replay.
+    /// The member takes a snapshot at half the limit. The host must enforce the limit itself:
+    /// see [`Member::is_log_full`]. By default there is no limit.
     pub fn limit_log(&mut self, bytes_max: u64) {
         self.backlog.bytes_max = bytes_max;
     }

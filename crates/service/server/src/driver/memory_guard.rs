@@ -56,7 +56,7 @@ impl MemoryGuard {
     ) -> MemoryGuard {
         let limits = settings.write_limits();
         member.set_write_limits(limits);
-        member.limit_log(settings.startup_log_bytes().map_or(u64::MAX, |bytes| bytes as u64));
+        member.limit_log(settings.startup_log_bytes() as u64);
         member.limit_transfer_backlog(settings.peer_queue_bytes() / 2);
         published.tree_limit.store(limits.tree_bytes, Ordering::Relaxed);
         let (process, policy) = (ProcessLimit::of_system(), Policy::default());

@@ -36,10 +36,10 @@ impl Settings {
         self.memory.log().max(self.keeper.field_size_max.saturating_mul(8))
     }
 
-    /// How much log a member may have to hold in memory at its next start; `None` if it replays its
-    /// log without keeping it. A starting member has no clients, so it can use their shares.
-    pub(crate) fn startup_log_bytes(&self) -> Option<usize> {
-        self.has_journal().then(|| self.memory.log() + self.memory.watches())
+    /// How much log a member may have to load or replay at its next start. A starting member has no
+    /// clients, so it can use their shares.
+    pub(crate) fn startup_log_bytes(&self) -> usize {
+        self.memory.log() + self.memory.watches()
     }
 
     /// The member's configuration. If the server removes old logs itself, it takes snapshots so
