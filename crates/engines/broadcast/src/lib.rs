@@ -15,6 +15,7 @@
 //!   reads the next configuration.
 //! - An output that depends on a journal record always names the record that must be durable first.
 
+mod bootstrap;
 mod capabilities;
 mod codec;
 mod contract;
@@ -26,6 +27,7 @@ mod solo;
 mod truths;
 mod view;
 
+pub use bootstrap::Bootstrap;
 pub use capabilities::{Capabilities, EngineKind, Store};
 pub use codec::ANNOUNCED;
 pub use contract::{Addresses, Channel, Context, Input, Item, LinkId, Output, Proposal};

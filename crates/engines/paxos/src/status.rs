@@ -126,6 +126,12 @@ impl Paxos {
         self.core.links.set_profile(profile, &self.core.log.members().1.configuration, out);
     }
 
+    /// Sets when this member founds an ensemble if it has no data. Call it right after the start,
+    /// and whenever the value changes.
+    pub fn set_bootstrap(&mut self, bootstrap: broadcast::Bootstrap, now: base::Time) {
+        self.core.links.admission.set_bootstrap(bootstrap, now);
+    }
+
     /// The members as of the last chosen slot.
     #[must_use]
     pub fn members_in_force(&self) -> &Configuration {

@@ -132,6 +132,12 @@ impl Raft {
         self.core.links.set_profile(profile, self.core.log.configuration().1, out);
     }
 
+    /// Sets when this member founds an ensemble if it has no data. Call it right after the start,
+    /// and whenever the value changes.
+    pub fn set_bootstrap(&mut self, bootstrap: broadcast::Bootstrap, now: base::Time) {
+        self.core.links.admission.set_bootstrap(bootstrap, now);
+    }
+
     /// The last configuration in the log, which is in force whether or not it is committed.
     #[must_use]
     pub fn members_in_force(&self) -> &Configuration {

@@ -30,7 +30,7 @@ use crate::introduction::{Introduction, Roles};
 use crate::limits::Limits;
 use crate::persisted::Persisted;
 use base::{Lsn, NodeId, Rng, Time};
-use broadcast::{Log, Output};
+use broadcast::{Bootstrap, Log, Output};
 use bytes::Bytes;
 use files::Files;
 use sorted::SortedMap;
@@ -67,6 +67,7 @@ pub struct Admission {
     /// Whether `origin` came from another member and the engine has not fetched it yet with
     /// `take_origin`.
     is_origin_new: bool,
+    bootstrap: Bootstrap,
     /// How long a quorum of empty members waits for the remaining voters, in case one of those
     /// voters has data.
     grace: Duration,
@@ -95,6 +96,7 @@ impl Admission {
             write_quorum: 0,
             origin: Bytes::new(),
             is_origin_new: false,
+            bootstrap: Bootstrap::Quorum,
             grace: Duration::ZERO,
             founds_at: None,
             trusts_callers_at: None,
@@ -158,6 +160,19 @@ impl Admission {
         if has_entries || !self.is_lost {
             self.origin = origin;
         }
+    }
+
+    /// Sets when this member founds an ensemble if it is empty. The engine must review its
+    /// admission at the next deadline.
+    pub fn set_bootstrap(&mut self, bootstrap: Bootstrap, now: Time) {
+        self.bootstrap = bootstrap;
+        if self.may_found() && bootstrap == Bootstrap::All {
+            self.founds_at = Some(now);
+        }
+    }
+
+    fn may_found(&self) -> bool {
+        self.is_empty() && !self.is_lost && self.initial.is_voter(self.me)
     }
 
     /// Sets the write quorum from this member's configuration file; 0 for a majority.
@@ -386,7 +401,7 @@ impl Admission {
         now: Time,
         effects: &mut Effects<'_>,
     ) {
-        if self.is_empty() && !self.is_lost && self.initial.is_voter(self.me) {
+        if self.may_found() {
             self.found(peers, now, effects);
         }
         let agrees = |node| {
@@ -409,7 +424,12 @@ impl Admission {
             }
             Some(_) | None => None,
         };
-        if !self.initial.is_quorum(|node| token(node).is_some()) {
+        let are_enough = match self.bootstrap {
+            Bootstrap::Quorum => self.initial.is_quorum(|node| token(node).is_some()),
+            Bootstrap::All => voters.iter().all(|node| token(*node).is_some()),
+            Bootstrap::Never => false,
+        };
+        if !are_enough {
             self.founds_at = None;
             return;
         }

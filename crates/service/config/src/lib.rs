@@ -32,6 +32,7 @@ mod sources;
 mod start_script;
 mod value;
 
+pub use broadcast::Bootstrap;
 pub use directories::{Folder, Holds, LookAt};
 pub use effective::Effective;
 pub use ensemble::ReadFile;

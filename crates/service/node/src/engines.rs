@@ -19,7 +19,7 @@ mod zab;
 
 use crate::recovery::RecoverError;
 use ::base::{Machine, NodeId, Rng, Time, Zxid};
-use broadcast::{EngineKind, Item, LinkId, Log, Order, Output, Slot};
+use broadcast::{Bootstrap, EngineKind, Item, LinkId, Log, Order, Output, Slot};
 use bytes::Bytes;
 use keeper::Members;
 use std::fmt;
@@ -182,6 +182,11 @@ pub trait MemberEngine:
     /// the files of its peers.
     fn set_file(&mut self, members: &Membership, settings: Vec<String>, out: &mut Vec<Output>) {
         let _ = (members, settings, out);
+    }
+
+    /// Sets when this member founds an ensemble if it has no data.
+    fn set_bootstrap(&mut self, now: Time, bootstrap: Bootstrap, out: &mut Vec<Output>) {
+        let _ = (now, bootstrap, out);
     }
 
     /// Whether the ensemble has admitted this member, and how its configuration differs from that

@@ -19,6 +19,7 @@
 //! from other members complete older requests, and the loss of a link determines how new requests
 //! are handled.
 
+mod bootstrap;
 mod commits;
 mod counts;
 mod deadline;

@@ -131,6 +131,7 @@ pub(crate) fn set_file<S: Shared>(
     out: &mut Vec<Output>,
 ) {
     if let Some(ensemble) = &settings.config.ensemble {
+        member.set_bootstrap(now, ensemble.engine.bootstrap, out);
         member.set_file(
             now,
             &ensemble.committed,

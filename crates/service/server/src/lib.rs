@@ -16,6 +16,7 @@
 
 mod alarms;
 mod audit;
+mod bootstrap;
 mod check;
 mod clock;
 mod configuration;
@@ -66,6 +67,7 @@ mod tree_source;
 mod wakes;
 
 pub use audit::write_audit;
+pub use bootstrap::permit_bootstrap;
 pub use check::check;
 pub use engine::EngineError;
 pub use environment::{environment, file_descriptors};

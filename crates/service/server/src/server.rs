@@ -77,7 +77,7 @@ pub struct Server {
     relief: JoinHandle<()>,
     journalist: JoinHandle<()>,
     disk_space: Periodic,
-    /// The threads that poll the oracle and evaluate the alarms.
+    /// The threads that poll the oracle and the permission to bootstrap, and evaluate the alarms.
     monitors: Vec<Periodic>,
     locks: Vec<DirLock>,
 }
@@ -262,7 +262,8 @@ impl<D: Disk + Send + Sync + 'static> Recovered<D> {
         let workers = threads::start(&service, &runtimes).map_err(StartError::System)?;
         let oracle = oracle::start(&service).map_err(StartError::System)?;
         let alarms = alarms::start(&service).map_err(StartError::System)?;
-        let monitors = oracle.into_iter().chain([alarms]).collect();
+        let bootstrap = crate::bootstrap::start(&service).map_err(StartError::System)?;
+        let monitors = oracle.into_iter().chain(bootstrap).chain([alarms]).collect();
         let message = if service.settings.config.ensemble.is_some() {
             "listening; clients are served while there is a leader"
         } else {

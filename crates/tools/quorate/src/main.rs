@@ -12,6 +12,7 @@ mod admin;
 mod agent;
 mod check;
 mod container;
+mod init;
 #[cfg(feature = "simulator")]
 mod laboratory;
 mod logging;
@@ -48,6 +49,7 @@ struct Cli {
 #[derive(Debug, Subcommand)]
 enum Command {
     Serve(serve::Arguments),
+    Init(init::Arguments),
     Migrate(migrate::Arguments),
     Recover(recover::Arguments),
     Backup(commands::backup::Backup),
@@ -106,6 +108,7 @@ fn run(command: Command) -> ExitCode {
     }
     match command {
         Command::Serve(arguments) => serve::run(&arguments),
+        Command::Init(arguments) => init::run(&arguments),
         Command::Migrate(arguments) => migrate::run(&arguments),
         Command::Recover(arguments) => recover::run(&arguments),
         Command::Backup(arguments) => commands::backup::back_up(&arguments),

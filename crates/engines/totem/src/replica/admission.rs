@@ -29,6 +29,12 @@ impl Replica {
         self.links.set_profile(profile, self.log.configuration().1, out);
     }
 
+    /// Sets when this member founds an ensemble if it has no data. Call it right after the start,
+    /// and whenever the value changes.
+    pub fn set_bootstrap(&mut self, bootstrap: broadcast::Bootstrap, now: Time) {
+        self.links.admission.set_bootstrap(bootstrap, now);
+    }
+
     /// Whether `node` takes part in this member's epoch, and therefore has the whole log and may
     /// vote.
     #[must_use]

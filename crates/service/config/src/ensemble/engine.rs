@@ -1,6 +1,6 @@
 //! Selects the engine of an ensemble and reports the settings that the engine does not support.
 
-use broadcast::{EngineKind, Store};
+use broadcast::{Bootstrap, EngineKind, Store};
 use wire::quorum::Membership;
 
 use super::udp;
@@ -46,8 +46,10 @@ pub(super) fn engine(settings: &mut Settings, committed: &Membership) -> Engine 
     let priority = settings.int_if_set("quorate.paxos.priority").unwrap_or(0);
     let drift = settings.int_if_set("quorate.leaseDriftPercent");
     let lease_drift_percent = drift.and_then(|percent| percent.try_into().ok());
+    let bootstrap = settings.text("quorate.bootstrap").and_then(|name| Bootstrap::named(&name));
     Engine {
         kind,
+        bootstrap: bootstrap.unwrap_or_default(),
         cluster: settings.text("quorate.cluster").unwrap_or_default(),
         joins: has_journal && settings.bool("quorate.join"),
         lease_drift_percent: lease_drift_percent.filter(|_| capabilities.has_leases),

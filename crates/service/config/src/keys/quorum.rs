@@ -8,7 +8,7 @@ use super::Disposition::{Honoured, Inert};
 use super::Fallback::{Derived, Is, Unset};
 use super::Kind::{Choice, Decimal, LenientBool, Member, Path, StrictBool, Text, YesNo};
 use super::Unit::{Bytes, Count, Milliseconds, Ticks};
-use broadcast::EngineKind;
+use broadcast::{Bootstrap, EngineKind};
 
 use super::{INT_MAX, Key, Kind, NO_COMPONENT, any_int, ignored, ignored_unless, int, keys};
 
@@ -24,6 +24,9 @@ pub(super) const ROWS: &[Key] = keys! {
     Own "engine" Choice(&EngineKind::NAMES), Is(EngineKind::NAMES[0]), Honoured,
         "Replication protocol: ZooKeeper's ZAB, or Raft, Paxos or Totem among Quorate servers; an \
          extension";
+    Own "quorate.bootstrap" Choice(&Bootstrap::NAMES), Is(Bootstrap::NAMES[0]), Honoured,
+        "When empty members found a new ensemble: with a quorum of the voters, with all of them, \
+         or never without `quorate init`; an extension";
     Own "quorate.cluster" Text, Is("quorate"), Honoured,
         "Cluster name; except with ZAB, members and data of another cluster are refused; an \
          extension";

@@ -109,6 +109,8 @@ impl Ensemble {
 pub struct Engine {
     /// The protocol. It must be the same on all members.
     pub kind: EngineKind,
+    /// When this server founds a new ensemble if it has no data (`quorate.bootstrap`).
+    pub bootstrap: broadcast::Bootstrap,
     /// The cluster name (`quorate.cluster`). All engines except ZAB reject members and data that
     /// belong to a cluster with a different name. An address that points to the wrong cluster
     /// therefore does no harm.

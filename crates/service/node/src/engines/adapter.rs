@@ -72,6 +72,10 @@ macro_rules! delegate {
             Self::set_profile(self, profile, out);
         }
 
+        fn set_bootstrap(&mut self, bootstrap: broadcast::Bootstrap, now: base::Time) {
+            Self::set_bootstrap(self, bootstrap, now);
+        }
+
         fn follow_addresses_of_log(&mut self) {
             Self::follow_addresses_of_log(self);
         }

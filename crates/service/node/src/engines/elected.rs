@@ -87,6 +87,9 @@ pub(super) trait JournalEngine:
     /// Passes the content of the configuration file to the engine.
     fn set_profile(&mut self, profile: Profile, out: &mut Vec<Output>);
 
+    /// As [`MemberEngine::set_bootstrap`].
+    fn set_bootstrap(&mut self, bootstrap: broadcast::Bootstrap, now: Time);
+
     /// Whether a reconfiguration is possible now.
     fn may_reconfigure(&self) -> bool;
 
@@ -288,6 +291,10 @@ impl<E: JournalEngine> MemberEngine for Elected<E> {
             self.initial = members.clone(); // may list a new server
         }
         self.engine.set_profile(Profile { settings, members: listed }, out);
+    }
+
+    fn set_bootstrap(&mut self, now: Time, bootstrap: broadcast::Bootstrap, _: &mut Vec<Output>) {
+        self.engine.set_bootstrap(bootstrap, now);
     }
 
     fn relations(&self) -> Option<Relations> {

@@ -49,6 +49,19 @@ impl<S: Shared> Member<S> {
         self.take_events(out);
     }
 
+    /// Sets when this member founds an ensemble if it has no data. Call it right after the start,
+    /// and whenever the value changes.
+    pub fn set_bootstrap(
+        &mut self,
+        now: Time,
+        bootstrap: broadcast::Bootstrap,
+        out: &mut Vec<Output>,
+    ) {
+        self.engine.set_bootstrap(now, bootstrap, &mut self.engine_out);
+        self.settle(now, out);
+        self.take_events(out);
+    }
+
     /// The last committed position that this member knows of; `None` on a standalone server.
     #[must_use]
     pub fn committed(&self) -> Option<Zxid> {

@@ -1,0 +1,28 @@
+//! Who may found an ensemble.
+
+/// When a member without data founds a new ensemble, instead of waiting to join an existing one.
+///
+/// A member cannot tell a new disk from a replaced one, and a silent voter may hold all the data.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub enum Bootstrap {
+    /// Together with a quorum of empty voters, as ZooKeeper does. The ensemble is provisional until
+    /// the other voters have joined.
+    #[default]
+    Quorum,
+    /// Only when all voters are connected and empty.
+    All,
+    /// Never. The member still takes part if another member founds the ensemble with all voters.
+    Never,
+}
+
+impl Bootstrap {
+    /// The names in configuration files. The first is the default.
+    pub const NAMES: [&'static str; 3] = ["quorum", "all", "never"];
+
+    /// The value with this name.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Bootstrap> {
+        let all = [Bootstrap::Quorum, Bootstrap::All, Bootstrap::Never];
+        all.into_iter().find(|value| Bootstrap::NAMES[*value as usize] == name)
+    }
+}

@@ -1,0 +1,20 @@
+//! The driver's part in founding an ensemble.
+
+use super::Driver;
+
+impl Driver {
+    /// Sets when the member founds an ensemble if it has no data.
+    pub(crate) fn set_bootstrap(&mut self, bootstrap: broadcast::Bootstrap) {
+        if !self.is_over {
+            self.member.set_bootstrap(self.clock.now(), bootstrap, &mut self.outputs);
+            self.perform();
+            self.peers.flush();
+        }
+    }
+
+    /// Whether the member has an ensemble's identity or transactions.
+    pub(crate) fn has_ensemble(&self) -> bool {
+        self.member.relations().is_some_and(|relations| relations.identity.is_some())
+            || self.hub.tree().last_txn().counter() > 0
+    }
+}
