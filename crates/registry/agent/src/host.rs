@@ -93,7 +93,7 @@ impl Host {
     ) -> Result<Host, StartError> {
         let bind = options.bind;
         let failed = |error| StartError::Bind(bind, error);
-        let (datagrams, streams) = ports::open(bind).await.map_err(failed)?;
+        let (datagrams, streams) = ports::open_for_gossip(bind).await.map_err(failed)?;
         let port = datagrams.local_addr().map_err(failed)?.port();
         let ip = match options.advertise {
             Some(ip) => ip,

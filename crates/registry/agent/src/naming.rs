@@ -56,8 +56,8 @@ impl DnsServer {
     /// Binds the DNS port and starts serving.
     pub(crate) async fn open(&self, address: SocketAddr) -> Result<SocketAddr, StartError> {
         let failed = |error| StartError::Names(address, error);
-        let (datagrams, streams) = ports::open(address).await.map_err(failed)?;
-        let both = datagrams.local_addr().map_err(failed)?;
+        let (datagrams, streams) = ports::open_for_clients(address).await.map_err(failed)?;
+        let both = SocketAddr::new(address.ip(), datagrams.local_addr().map_err(failed)?.port());
         tokio::spawn(boxed(self.clone().receive_datagrams(datagrams.into())));
         let naming = self.clone();
         tokio::spawn(boxed(ports::accept(streams, CONNECTIONS_MAX, move |stream, _| {

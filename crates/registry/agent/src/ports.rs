@@ -1,6 +1,7 @@
 //! Ports that serve both UDP and TCP.
 
 use base::boxed;
+use std::future::ready;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -8,13 +9,33 @@ use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream, UdpSocket};
 use tokio::sync::Semaphore;
 
+/// Binds the gossip port. It uses one address family, as an agent advertises only one address.
+pub(crate) async fn open_for_gossip(address: SocketAddr) -> io::Result<(UdpSocket, TcpListener)> {
+    open(address, UdpSocket::bind, TcpListener::bind).await
+}
+
+/// Binds a port for clients. As in Consul, a wildcard address covers both IPv4 and IPv6.
+pub(crate) async fn open_for_clients(address: SocketAddr) -> io::Result<(UdpSocket, TcpListener)> {
+    let udp = |at| ready(sockets::bind_udp(at).and_then(UdpSocket::from_std));
+    let tcp = |at| ready(sockets::listen(at, BACKLOG, false).and_then(TcpListener::from_std));
+    open(address, udp, tcp).await
+}
+
 /// Binds the same port for UDP and TCP. Port 0 picks any port that is free for both.
-pub(crate) async fn open(address: SocketAddr) -> io::Result<(UdpSocket, TcpListener)> {
+async fn open<U, T>(
+    address: SocketAddr,
+    udp: impl Fn(SocketAddr) -> U,
+    tcp: impl Fn(SocketAddr) -> T,
+) -> io::Result<(UdpSocket, TcpListener)>
+where
+    U: Future<Output = io::Result<UdpSocket>>,
+    T: Future<Output = io::Result<TcpListener>>,
+{
     let mut tries = if address.port() == 0 { TRIES } else { 1 };
     loop {
         tries -= 1;
-        let datagrams = UdpSocket::bind(address).await?;
-        match TcpListener::bind(datagrams.local_addr()?).await {
+        let datagrams = udp(address).await?;
+        match tcp(datagrams.local_addr()?).await {
             Ok(streams) => return Ok((datagrams, streams)),
             // The port that the system chose for UDP is in use for TCP.
             Err(error) if tries > 0 && error.kind() == io::ErrorKind::AddrInUse => {}
@@ -65,10 +86,20 @@ pub(crate) fn with_port(name: &str, port: u16) -> String {
 pub(crate) const PAUSE: Duration = Duration::from_millis(100);
 /// Attempts to find a free port. On a typical host, one attempt in a few thousand fails.
 const TRIES: u32 = 16;
+const BACKLOG: i32 = 1024;
 
 #[cfg(test)]
 mod tests {
-    use super::with_port;
+    use super::{open_for_clients, with_port};
+    use std::net::{Ipv4Addr, Ipv6Addr};
+
+    #[tokio::test]
+    async fn wildcard_port_for_clients_includes_ipv6() {
+        let has_ipv6 = open_for_clients((Ipv6Addr::LOCALHOST, 0).into()).await.is_ok();
+        let (udp, tcp) = open_for_clients((Ipv4Addr::UNSPECIFIED, 0).into()).await.unwrap();
+        assert_eq!(udp.local_addr().unwrap(), tcp.local_addr().unwrap());
+        assert!(udp.local_addr().unwrap().is_ipv6() || !has_ipv6);
+    }
 
     #[test]
     fn default_port_is_added_only_where_there_is_none() {

@@ -133,11 +133,12 @@ pub(crate) struct Parts {
 impl Driver {
     /// Creates the driver, and performs the outputs of the member's recovery.
     pub(crate) fn new(parts: Parts) -> Driver {
-        let Parts { member, outputs, journal, hub, peers, ensemble, .. } = parts;
+        let Parts { member, outputs, journal, hub, mut peers, ensemble, .. } = parts;
         let Parts { clock, sync_warning, published, failure, memory_guard, .. } = parts;
         let every = ensemble.as_ref().and_then(|ensemble| ensemble.measured_acks);
         let samples = Samples::new(every);
         let keeps_nothing = ensemble.as_ref().is_some_and(|ensemble| ensemble.keeps_nothing());
+        ensemble.iter().for_each(|ensemble| peers.members_are(&ensemble.committed));
         let mut driver = Driver {
             member,
             journal: Some(journal),

@@ -11,10 +11,10 @@ use crate::sync::lock;
 use crate::threads;
 use config::{Listen, Speaks};
 use rustix::io::Errno;
-use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
-use sorted::StableSort;
+use socket2::SockRef;
+use sockets::{canonical, look_up};
 use std::io;
-use std::net::{self, IpAddr, Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr, ToSocketAddrs};
+use std::net::{self, IpAddr, Ipv4Addr, Ipv6Addr, Shutdown, SocketAddr};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::net::{TcpListener, TcpStream};
@@ -71,65 +71,13 @@ pub(crate) fn bind(listen: &Listen) -> io::Result<net::TcpListener> {
     };
     let mut last = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
     for address in addresses {
-        match bind_to(address, backlog, listen.tcp_keepalive) {
+        match sockets::listen(address, backlog, listen.tcp_keepalive) {
             Ok(listener) => return Ok(listener),
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => return Err(error),
             Err(error) => last = error,
         }
     }
     Err(last)
-}
-
-/// Resolves a host name. As in Java, IPv4 addresses come first: a host that has both IPv4 and IPv6
-/// addresses is usually reached and bound over IPv4. The system resolver blocks the thread.
-pub(crate) fn look_up(host: impl ToSocketAddrs) -> io::Result<Vec<SocketAddr>> {
-    let mut found: Vec<SocketAddr> = host.to_socket_addrs()?.collect();
-    found.stable_sort_by_key(SocketAddr::is_ipv6);
-    found.dedup();
-    Ok(found)
-}
-
-/// Listens on one address. As in Java, `0.0.0.0` means every address of this machine, including
-/// IPv6 addresses. An operator who configures `0.0.0.0`, or no address at all, wants the server to
-/// be reachable from everywhere.
-pub(crate) fn bind_to(
-    address: SocketAddr,
-    backlog: i32,
-    keepalive: bool,
-) -> io::Result<net::TcpListener> {
-    if !address.ip().is_unspecified() {
-        return open(address, backlog, keepalive);
-    }
-    let all = |ip: IpAddr| open(SocketAddr::new(ip, address.port()), backlog, keepalive);
-    match all(Ipv6Addr::UNSPECIFIED.into()) {
-        // The kernel has no IPv6 support.
-        Err(error) if error.kind() != io::ErrorKind::AddrInUse => all(Ipv4Addr::UNSPECIFIED.into()),
-        result => result,
-    }
-}
-
-fn open(address: SocketAddr, backlog: i32, keepalive: bool) -> io::Result<net::TcpListener> {
-    let socket = Socket::new(Domain::for_address(address), Type::STREAM, Some(Protocol::TCP))?;
-    if address.ip() == IpAddr::V6(Ipv6Addr::UNSPECIFIED) {
-        socket.set_only_v6(false)?; // the system default may differ
-    }
-    socket.set_reuse_address(true)?;
-    // Accepted sockets inherit these two options, which saves a system call for each.
-    socket.set_tcp_nodelay(true)?;
-    if keepalive {
-        socket.set_tcp_keepalive(&TcpKeepalive::new())?;
-    }
-    socket.set_nonblocking(true)?;
-    socket.bind(&address.into())?;
-    socket.listen(backlog)?;
-    Ok(socket.into())
-}
-
-/// The client's address in canonical form. A dual-stack socket reports the address of an IPv4
-/// client as an IPv4-mapped IPv6 address. But the server uses the plain IPv4 address to identify
-/// the client and to apply limits.
-pub(crate) fn canonical(remote: SocketAddr) -> SocketAddr {
-    SocketAddr::new(remote.ip().to_canonical(), remote.port())
 }
 
 /// The address as ZooKeeper's log shows it, with `0.0.0.0` for the wildcard address.
@@ -324,9 +272,9 @@ const QUIET: Duration = Duration::from_secs(1);
 
 #[cfg(test)]
 mod tests {
-    use super::{bind, bind_to, look_up};
+    use super::bind;
     use socket2::SockRef;
-    use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
+    use std::net::TcpStream;
     use std::path::Path;
     use tokio::net::TcpListener;
     use tokio::runtime::Builder;
@@ -345,23 +293,5 @@ mod tests {
             assert!(stream.nodelay().unwrap());
             assert_eq!(SockRef::from(&stream).keepalive().unwrap(), tcp_keepalive);
         }
-    }
-    #[test]
-    fn wildcard_address_listens_on_ipv4_and_ipv6() {
-        let has_ipv6 = bind_to((Ipv6Addr::LOCALHOST, 0).into(), 1, false).is_ok();
-        for all in [IpAddr::from(Ipv4Addr::UNSPECIFIED), Ipv6Addr::UNSPECIFIED.into()] {
-            let listener = bind_to((all, 0).into(), 1, false).unwrap();
-            let port = listener.local_addr().unwrap().port();
-            assert!(TcpStream::connect((Ipv4Addr::LOCALHOST, port)).is_ok(), "{all}");
-            assert_eq!(TcpStream::connect((Ipv6Addr::LOCALHOST, port)).is_ok(), has_ipv6, "{all}");
-        }
-    }
-
-    #[test]
-    fn lookup_returns_ipv4_addresses_first() {
-        let [v4, other]: [SocketAddr; 2] =
-            ["192.0.2.1:1", "192.0.2.2:1"].map(|a| a.parse().unwrap());
-        let v6: SocketAddr = "[2001:db8::1]:1".parse().unwrap();
-        assert_eq!(look_up(&[v6, v4, v4, other][..]).unwrap(), [v4, other, v6]);
     }
 }

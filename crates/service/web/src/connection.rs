@@ -55,9 +55,6 @@ pub(crate) async fn begin(
     idle_max: Duration,
     seat: &Seat,
 ) -> Option<(Box<dyn Stream>, bool)> {
-    if let Err(error) = socket.set_nodelay(true) {
-        tracing::debug!(%error, "cannot set TCP_NODELAY on an HTTP connection");
-    }
     let begins = async {
         let server = match speaks {
             Speaks::Plain => None,

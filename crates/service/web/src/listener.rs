@@ -8,7 +8,7 @@ use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
@@ -17,7 +17,7 @@ use tokio::sync::watch;
 pub struct Port {
     /// The port's name in log messages, such as `admin server`.
     pub name: &'static str,
-    /// A host name or an IP address of this machine; `0.0.0.0` for all IPv4 addresses.
+    /// A host name or an IP address of this machine; `0.0.0.0` for all IPv4 and IPv6 addresses.
     pub address: String,
     /// The port number; 0 for any free port.
     pub port: u16,
@@ -91,18 +91,11 @@ pub(crate) fn bind(port: &Port) -> Result<(TcpListener, SocketAddr), OpenError> 
     let host = base::resolvable_host(&port.address);
     let mut addresses = (host, port.port).to_socket_addrs().map_err(failed)?;
     let nothing = || io::Error::other("the name has no address");
-    let address = addresses.next().ok_or_else(|| failed(nothing()))?;
-    let listener = listen(address).map_err(failed)?;
-    let address = listener.local_addr().map_err(failed)?;
+    let mut address = addresses.next().ok_or_else(|| failed(nothing()))?;
+    let listener = sockets::listen(address, BACKLOG, false).and_then(TcpListener::from_std);
+    let listener = listener.map_err(failed)?;
+    address.set_port(listener.local_addr().map_err(failed)?.port());
     Ok((listener, address))
-}
-
-fn listen(address: SocketAddr) -> io::Result<TcpListener> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-    // Recently closed connections must not prevent the next process from binding the port.
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    socket.listen(BACKLOG)
 }
 
 /// Accepts connections until the ports close.
@@ -129,6 +122,7 @@ async fn accept(
     for runtime in runtimes.iter().cycle() {
         match listener.accept().await {
             Ok((socket, address)) => {
+                let address = sockets::canonical(address);
                 let Some(seat) = seats.take() else {
                     tracing::debug!(port = port.name, %address, "refused: all connections are busy");
                     continue;
@@ -181,6 +175,6 @@ fn moved(socket: TcpStream, runtime: &Handle) -> io::Result<TcpStream> {
 
 /// The listen backlog. When a process restarts, all its clients reconnect at once. A client that
 /// finds the backlog full retries only after a second. The system may impose a lower limit.
-const BACKLOG: u32 = 4096;
+const BACKLOG: i32 = 4096;
 /// The pause after a failed accept. Without it, the next attempt would fail again immediately.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);

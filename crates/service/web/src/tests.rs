@@ -7,7 +7,7 @@ use axum::extract::Extension;
 use axum::http::{StatusCode, Uri};
 use axum::routing::{get, post};
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{Ipv6Addr, SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -91,6 +91,17 @@ fn requests_are_answered_until_the_stop() {
     web.stop();
     assert_eq!(rest(silent), "");
     assert!(TcpStream::connect(address).is_err());
+}
+
+#[test]
+fn wildcard_address_serves_ipv4_and_ipv6_clients() {
+    let web = Web::start().unwrap();
+    let open = |address: &str| web.open(Port { address: address.into(), ..port(0, 4) }, routes());
+    let port = open("0.0.0.0").unwrap().port();
+    assert!(ask(([127, 0, 0, 1], port).into(), GET).contains("\n127.0.0.1:"));
+    if open("::1").is_ok() {
+        assert!(ask((Ipv6Addr::LOCALHOST, port).into(), GET).contains("\n[::1]:"));
+    }
 }
 
 #[test]

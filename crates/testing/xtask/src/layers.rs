@@ -30,6 +30,7 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("four-letter-words", "base metrics"),
     ("auth", "wire"),
     ("datagrams", "base keyring"),
+    ("sockets", ""),
     ("tree", "base jute wire"),
     ("keeper", "base jute metrics trace wire sasl broadcast auth tree"),
     ("storage", "base jute wire"),
@@ -37,8 +38,8 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
         auth tree keeper storage"),
     ("server", "base jute metrics trace wire sasl kerberos keyring tls broadcast \
         replication paxos totem zab config four-letter-words auth datagrams tree \
-        keeper storage node"),
-    ("web", "base tls"),
+        keeper storage node sockets"),
+    ("web", "base tls sockets"),
     ("quorate-group", "base keyring totem datagrams"),
     ("client-core", "base jute wire sasl"),
     ("quorate-client", "base java-config wire sasl kerberos tls client-core"),
@@ -52,7 +53,7 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("probes", "base tls registry health"),
     ("agent-core", "base swim registry health consul"),
     ("agent", "base keyring tls web quorate-client console swim registry health consul \
-        dns probes agent-core"),
+        dns probes agent-core sockets"),
     ("atomic-commit", "base"),
     ("quorate-tx", "base tls quorate-client atomic-commit"),
     ("counts", "base jute wire broadcast raft totem zab tree keeper storage node"),
@@ -73,7 +74,7 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("commands", "base jute wire broadcast paxos four-letter-words tree storage node web \
         quorate-group quorate-client probes quorate-tx"),
     ("quorate", "allocator base metrics wire trace tls config four-letter-words storage server \
-        web console quorate-client quorate-test agent sim bench lab commands"),
+        web console quorate-client quorate-test agent sim bench lab commands sockets"),
 ];
 
 /// Returns an error message if the crate `from` is not allowed to depend on the crate `to`.

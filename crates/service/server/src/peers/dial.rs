@@ -1,5 +1,4 @@
-//! Connects to another member. Host names are resolved on every attempt, so a member's IP address
-//! may change.
+//! Connects to another member. Its host name is resolved on every attempt ([`super::resolver`]).
 //!
 //! A member with several addresses is dialled at all of them concurrently, and the first connection
 //! wins. If a name resolves to several addresses, the next one is tried when the previous one has
@@ -7,18 +6,18 @@
 
 use super::home::{LinkContext, LinkEvent, WorkerRuntime};
 use super::opening;
+use super::resolver::Resolver;
 use super::socket::Opened;
 use super::task::{self, NewConnection};
 use super::udp;
-use crate::listener::{canonical, look_up};
 use broadcast::{Addresses, Channel, LinkId};
 use socket2::{SockRef, TcpKeepalive};
+use sockets::canonical;
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
-use tokio::task::{JoinSet, spawn_blocking};
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 /// Connects to the peer. On success it starts the link's task; otherwise it reports the error.
@@ -30,11 +29,7 @@ pub(super) async fn run(
     to: Addresses,
 ) {
     if channel.carries_datagrams() {
-        let fact = match udp::address(&to).await {
-            Ok(to) => LinkEvent::UdpDialled { link: id, to },
-            Err(reason) => LinkEvent::Down { link: id, reason },
-        };
-        return home.tell(&place.worker, fact);
+        return udp::dial(&home, &place, id, &to).await;
     }
     let made = match timeout(home.settings.connect_timeout, open(&home, channel, &to)).await {
         Ok(result) => result,
@@ -58,7 +53,7 @@ async fn open(
     channel: Channel,
     to: &Addresses,
 ) -> Result<(Opened, Option<Vec<String>>), String> {
-    let (stream, address) = first_of(to).await?;
+    let (stream, address) = first_of(&home.resolver, to).await?;
     let text = |error: io::Error| error.to_string();
     prepare(&stream, home.settings.tcp_keepalive).map_err(text)?;
     let remote = stream.peer_addr().map(canonical).map_err(text)?;
@@ -93,30 +88,16 @@ pub(super) fn prepare(stream: &TcpStream, keepalive: bool) -> io::Result<()> {
     Ok(())
 }
 
-/// Resolves `host:port` to socket addresses, IPv4 first.
-pub(super) async fn resolve(address: &str) -> Result<Vec<SocketAddr>, String> {
-    if let Ok(known) = address.parse() {
-        return Ok(vec![known]);
-    }
-    let parts = address.rsplit_once(':').and_then(|(host, port)| Some((host, port.parse().ok()?)));
-    let (host, port): (_, u16) = parts.ok_or_else(|| format!("{address}: the port is missing"))?;
-    let name = (base::resolvable_host(host).to_owned(), port);
-    // The system resolver blocks.
-    let found = spawn_blocking(move || look_up(name)).await;
-    let found = found.map_err(io::Error::other).and_then(|result| result);
-    let found = found.map_err(|error| format!("{address}: {error}"))?;
-    if found.is_empty() {
-        return Err(format!("{address}: the host has no address"));
-    }
-    Ok(found)
-}
-
 /// Tries all addresses, and returns the first connection that is established, with its address.
-async fn first_of(to: &Addresses) -> Result<(TcpStream, &str), String> {
+async fn first_of<'a>(
+    resolver: &Arc<Resolver>,
+    to: &'a Addresses,
+) -> Result<(TcpStream, &'a str), String> {
     let mut attempts = JoinSet::new();
     for index in 0..to.len() {
-        let to = Arc::clone(to);
-        attempts.spawn(async move { one(&to[index]).await.map(|stream| (stream, index)) });
+        let (resolver, to) = (Arc::clone(resolver), Arc::clone(to));
+        attempts
+            .spawn(async move { one(&resolver, &to[index]).await.map(|stream| (stream, index)) });
     }
     let mut reasons = Vec::new();
     while let Some(attempt) = attempts.join_next().await {
@@ -128,8 +109,8 @@ async fn first_of(to: &Addresses) -> Result<(TcpStream, &str), String> {
     Err(if reasons.is_empty() { "no address is known".to_owned() } else { reasons.join("; ") })
 }
 
-async fn one(address: &str) -> Result<TcpStream, String> {
-    let mut untried = resolve(address).await?.into_iter();
+async fn one(resolver: &Resolver, address: &str) -> Result<TcpStream, String> {
+    let mut untried = resolver.resolve(address).await?.into_iter();
     let mut attempts = JoinSet::new();
     let mut last = String::new();
     loop {

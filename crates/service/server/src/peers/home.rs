@@ -4,11 +4,13 @@
 use super::link::Link;
 use super::login::PeerLogins;
 use super::opening::PeerTls;
+use super::resolver::Resolver;
 use super::udp::Udp;
 use crate::inbox::Inbox;
 use crate::listener::LogLimiter;
 use crate::service::Worker;
 use crate::sync::lock;
+use base::boxed;
 use broadcast::{Channel, LinkId};
 use bytes::Bytes;
 use node::Input;
@@ -18,6 +20,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::runtime::Handle;
+use tokio::task::AbortHandle;
 
 /// Settings for connections to other members.
 #[derive(Clone, Debug, Default)]
@@ -53,7 +56,7 @@ pub(crate) enum LinkEvent {
     Received { link: LinkId, bytes: Bytes },
     /// The datagram port is open.
     UdpOpened { udp: Box<Udp>, listening: u64 },
-    /// The address of a datagram link was resolved.
+    /// The address of a datagram link was resolved, or has changed.
     UdpDialled { link: LinkId, to: SocketAddr },
     /// The datagram port is readable.
     UdpReadable,
@@ -76,6 +79,7 @@ pub(crate) struct LinkContext {
     inbox: Arc<Inbox>,
     places: Vec<WorkerRuntime>,
     pub(super) settings: PeerSettings,
+    pub(super) resolver: Arc<Resolver>,
     turn: AtomicUsize,
     /// The number of connections accepted so far. Link ids for accepted connections are derived
     /// from this counter.
@@ -98,6 +102,7 @@ impl LinkContext {
             inbox,
             places,
             settings,
+            resolver: Arc::new(Resolver::new(|host| sockets::look_up((host, 0)))),
             turn: AtomicUsize::new(0),
             accepted: AtomicU64::new(0),
             refusals: Mutex::default(),
@@ -113,6 +118,12 @@ impl LinkContext {
     pub(super) fn place(&self) -> &WorkerRuntime {
         let turn = self.turn.fetch_add(1, Ordering::Relaxed);
         &self.places[turn % self.places.len()]
+    }
+
+    /// Starts a task that keeps the addresses of these hosts up to date.
+    pub(super) fn refresh_names(&self, hosts: Vec<String>) -> Option<AbortHandle> {
+        let refresh = Arc::clone(&self.resolver).refresh(hosts);
+        Some(self.places.first()?.runtime.spawn(boxed(refresh)).abort_handle())
     }
 
     /// Logs that this member failed to authenticate to a peer. Either the peer rejected the

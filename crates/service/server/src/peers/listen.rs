@@ -3,17 +3,19 @@
 //! One task owns all sockets of a channel. The sockets are closed when the task ends, so a new task
 //! for the same port only has to wait for the old task to end.
 
-use super::dial::{prepare, resolve};
+use super::dial::prepare;
 use super::home::{LinkContext, LinkEvent, WorkerRuntime};
 use super::opening;
+use super::resolver::Resolver;
 use super::socket::Opened;
 use super::task::{self, NewConnection, Seat};
 use super::udp;
-use crate::listener::{LogLimiter, bind_to, canonical};
+use crate::listener::LogLimiter;
 use crate::sync::lock;
 use base::boxed;
 use broadcast::{Addresses, Channel, LinkId};
 use rustix::io::Errno;
+use sockets::canonical;
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
@@ -51,7 +53,7 @@ impl Listening {
         if self.channel.carries_datagrams() {
             return udp::listen(self).await;
         }
-        self.accept_all(&bind_all(&self.addresses).await?).await;
+        self.accept_all(&bind_all(&self.home.resolver, &self.addresses).await?).await;
         Ok(())
     }
 
@@ -169,10 +171,10 @@ async fn accept_failed(error: &io::Error, quiet: &mut LogLimiter) {
 
 /// Binds all addresses. Fails if another program is using one of them. An address that cannot be
 /// bound for any other reason is skipped, as long as at least one remains.
-async fn bind_all(addresses: &Addresses) -> Result<Vec<TcpListener>, String> {
+async fn bind_all(resolver: &Resolver, addresses: &Addresses) -> Result<Vec<TcpListener>, String> {
     let (mut listeners, mut missing) = (Vec::new(), Vec::new());
     for address in addresses.iter() {
-        let resolved = match resolve(address).await {
+        let resolved = match resolver.resolve(address).await {
             Ok(resolved) => resolved,
             Err(reason) => {
                 missing.push(reason);
@@ -199,7 +201,7 @@ async fn bind_all(addresses: &Addresses) -> Result<Vec<TcpListener>, String> {
 }
 
 fn bind(address: SocketAddr) -> io::Result<TcpListener> {
-    TcpListener::from_std(bind_to(address, BACKLOG, false)?)
+    TcpListener::from_std(sockets::listen(address, BACKLOG, false)?)
 }
 
 /// The listen backlog: more than enough for all other members to connect at once.

@@ -20,6 +20,7 @@ mod login;
 mod opening;
 mod outgoing;
 mod queue;
+mod resolver;
 mod socket;
 mod source;
 mod task;
@@ -33,13 +34,13 @@ pub(crate) use opening::PeerTls;
 pub(crate) use queue::Queued;
 pub(crate) use source::Source;
 
-use crate::listener::canonical;
 use base::{NodeId, WallTime, boxed};
 use broadcast::{Addresses, Channel, LinkId};
 use bytes::Bytes;
 use link::Link;
 use listen::Listening;
 use node::Input;
+use sockets::canonical;
 use sorted::SortedMap;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -53,7 +54,10 @@ use wire::quorum::Membership;
 pub(crate) struct Peers {
     home: Arc<LinkContext>,
     open: SortedMap<LinkId, Open>,
+    /// The tasks of links that are not up yet, and of all outgoing datagram links.
     dialling: SortedMap<LinkId, AbortHandle>,
+    /// The task that looks up the members' host names.
+    refreshing: Option<AbortHandle>,
     ports: SortedMap<Channel, Port>,
     udp: Option<Box<Udp>>,
     /// Datagrams that were read but not yet passed to the member.
@@ -97,6 +101,7 @@ impl Peers {
             home,
             open: SortedMap::new(),
             dialling: SortedMap::new(),
+            refreshing: None,
             ports: SortedMap::new(),
             udp: None,
             datagrams: VecDeque::new(),
@@ -108,8 +113,11 @@ impl Peers {
         }
     }
 
-    /// From now on, accepts Kerberos tickets only from the hosts of the members in `membership`.
-    pub(crate) fn members_are(&self, membership: &Membership) {
+    /// From now on, tracks the addresses of the members in `membership`, and accepts Kerberos
+    /// tickets only from their hosts.
+    pub(crate) fn members_are(&mut self, membership: &Membership) {
+        self.refreshing.iter().for_each(AbortHandle::abort);
+        self.refreshing = self.home.refresh_names(hosts(membership).map(str::to_owned).collect());
         if let Some(logins) = &self.home.settings.logins {
             logins.hosts.replace(hosts(membership));
         }
@@ -204,7 +212,7 @@ impl Peers {
     /// Closes a link once all its output is written, or cancels dialling it.
     pub(crate) fn close(&mut self, link: LinkId) {
         if let Some(dialling) = self.dialling.remove(&link) {
-            return dialling.abort();
+            dialling.abort();
         }
         if let Some(Open { link, mut frames, learner }) = self.open.remove(&link) {
             link.send(&mut frames);
@@ -294,15 +302,15 @@ impl Peers {
                 Some(Input::LinkUp { link, channel })
             }
             LinkEvent::UdpDialled { link, to } => {
-                self.dialling.remove(&link)?;
+                self.dialling.get(&link)?;
                 let Some(udp) = &mut self.udp else {
+                    self.close(link);
                     return Some(Input::LinkDown {
                         link,
                         reason: Channel::NO_DATAGRAMS.to_owned(),
                     });
                 };
-                udp.add(link, to);
-                Some(Input::LinkUp { link, channel: udp.channel })
+                udp.add(link, to).then_some(Input::LinkUp { link, channel: udp.channel })
             }
             LinkEvent::UdpReadable => {
                 self.udp.as_mut()?.read(|datagram| self.datagrams.push_back(datagram));

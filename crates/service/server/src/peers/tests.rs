@@ -4,4 +4,5 @@ mod encrypted;
 mod host;
 mod links;
 mod logins;
+mod names;
 mod ports;

@@ -5,9 +5,9 @@
 //! datagrams wait in the kernel's bounded buffer. The `datagrams` crate encrypts outgoing
 //! datagrams, and drops incoming ones from unknown senders.
 
-use super::dial::resolve;
-use super::home::LinkEvent;
+use super::home::{LinkContext, LinkEvent, WorkerRuntime};
 use super::listen::Listening;
+use super::resolver::REFRESH_INTERVAL;
 use crate::listener::LogLimiter;
 use base::{NodeId, boxed};
 use broadcast::{Addresses, Channel, LinkId};
@@ -56,10 +56,12 @@ struct Outlet {
 }
 
 impl Udp {
-    /// Adds a link that sends to this address.
-    pub(super) fn add(&mut self, link: LinkId, to: SocketAddr) {
-        self.outlets.insert(link, Outlet { to, frames: Vec::new() });
+    /// Adds a link that sends to this address, or changes the link's address. Returns whether the
+    /// link is new.
+    pub(super) fn add(&mut self, link: LinkId, to: SocketAddr) -> bool {
+        let before = self.outlets.insert(link, Outlet { to, frames: Vec::new() });
         self.set_addresses();
+        before.is_none()
     }
 
     /// Closes a link, if it belongs to this port.
@@ -145,10 +147,27 @@ impl Udp {
     }
 }
 
+/// Reports the address of a link, and every later change, until the link is closed. A datagram link
+/// never fails, so nothing else would replace an outdated address.
+pub(super) async fn dial(home: &LinkContext, place: &WorkerRuntime, link: LinkId, to: &Addresses) {
+    let mut reported = None;
+    loop {
+        match address(home, to).await {
+            Ok(to) if reported == Some(to) => {}
+            Ok(to) => {
+                reported = Some(to);
+                home.tell(&place.worker, LinkEvent::UdpDialled { link, to });
+            }
+            Err(reason) => return home.tell(&place.worker, LinkEvent::Down { link, reason }),
+        }
+        tokio::time::sleep(REFRESH_INTERVAL).await;
+    }
+}
+
 /// Resolves the address of a link. The first address is used, because UDP has no handshake that
 /// would show which of several addresses works.
-pub(super) async fn address(addresses: &Addresses) -> Result<SocketAddr, String> {
-    Ok(resolve(addresses.first().ok_or("no address is known")?).await?[0])
+async fn address(home: &LinkContext, addresses: &Addresses) -> Result<SocketAddr, String> {
+    Ok(home.resolver.resolve(addresses.first().ok_or("no address is known")?).await?[0])
 }
 
 /// Opens the port, hands it to the driver, and then notifies the driver whenever it is readable.
@@ -158,7 +177,8 @@ pub(super) async fn address(addresses: &Addresses) -> Result<SocketAddr, String>
 pub(super) async fn listen(listening: &Listening) -> Result<(), String> {
     let Listening { ref home, ref place, channel, number: listening, ref addresses } = *listening;
     let options = home.settings.udp.as_ref().ok_or(Channel::NO_DATAGRAMS)?;
-    let (port, watched) = open(options, address(addresses).await?).map_err(|e| e.to_string())?;
+    let (port, watched) =
+        open(options, address(home, addresses).await?).map_err(|e| e.to_string())?;
     if let Some(warning) = port.warning() {
         tracing::warn!("{warning}");
     }

@@ -1,7 +1,6 @@
 //! Dialling and listening.
 
 use super::host::{CHANNEL, Host, PATIENCE, free_address, plain, wait_for};
-use crate::listener::bind_to;
 use crate::peers::PeerSettings;
 use broadcast::{Channel, LinkId};
 use node::Input;
@@ -62,7 +61,7 @@ fn a_server_without_udp_refuses_a_port_for_datagrams_with_the_reason() {
 /// A port that does not answer connection attempts, because its backlog is full.
 fn mute() -> (TcpListener, Vec<TcpStream>) {
     let address: SocketAddr = free_address().parse().unwrap();
-    let listener = bind_to(address, 0, false).unwrap();
+    let listener = sockets::listen(address, 0, false).unwrap();
     let mut waiting = Vec::new();
     while let Ok(stream) = TcpStream::connect_timeout(&address, Duration::from_millis(100)) {
         waiting.push(stream);
