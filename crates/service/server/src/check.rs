@@ -3,7 +3,7 @@
 
 use crate::server::StartError;
 use crate::settings::Settings;
-use crate::{engine, tickets};
+use crate::{configuration, engine, tickets};
 use config::{Config, Speaks};
 use rustix::fs::{Access, access};
 use std::io;
@@ -20,9 +20,14 @@ pub fn check(config: &Config) -> Vec<StartError> {
         true => tls::Server::open(config.tls.clients.options.clone()).map(drop),
         false => Ok(()),
     };
-    let mut dirs = vec![&config.storage.data_dir, &config.storage.data_log_dir];
+    let (data_dir, own) = (&config.storage.data_dir, settings.dirs());
+    let mut dirs = vec![data_dir.clone(), config.storage.data_log_dir.clone()];
+    dirs.extend([own.snapshots(), own.logs()].into_iter().filter(|dir| dir.exists()));
     dirs.dedup();
+    let reconfigured = settings.config.ensemble.as_mut().filter(|_| config.features.reconfig);
+    let adopted = reconfigured.map(|ensemble| configuration::adopt(&StdDisk, data_dir, ensemble));
     let results = [
+        adopted.unwrap_or(Ok(())),
         settings.keeper.auth.validate().map_err(StartError::Auth),
         tickets::open(&mut settings),
         clients.map_err(StartError::from),
@@ -31,8 +36,8 @@ pub fn check(config: &Config) -> Vec<StartError> {
         engine::check_data(&StdDisk, &settings).map_err(StartError::from),
     ];
     let dirs = dirs.into_iter().map(|dir| {
-        check_directory(dir, config.storage.dir_autocreate)
-            .map_err(|source| LockError::Unusable { path: dir.clone(), source }.into())
+        check_directory(&dir, config.storage.dir_autocreate)
+            .map_err(|source| LockError::Unusable { path: dir, source }.into())
     });
     results.into_iter().chain(dirs).filter_map(Result::err).collect()
 }

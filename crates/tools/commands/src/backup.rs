@@ -7,7 +7,7 @@
 //!
 //! # Invariants
 //! - A backup file gets its final name only after it has been read back, verified and made durable.
-//! - No existing file is ever overwritten.
+//! - No existing file is ever overwritten. Old backups are removed only once a new one exists.
 //! - A running ensemble is modified only with `--yes`, and only where it differs from the backup.
 
 mod admin;
@@ -15,7 +15,7 @@ mod apply;
 mod built;
 mod counters;
 mod create;
-mod directory;
+pub(crate) mod directory;
 mod disk;
 mod install;
 mod live;
@@ -23,6 +23,7 @@ mod moment;
 mod plan;
 mod progress;
 mod restore;
+mod retention;
 mod snapshot;
 mod subtree;
 

@@ -1,6 +1,8 @@
 //! `quorate serve --check`: reads every file that startup reads, except the data, and prints the
-//! settings. It opens no port, takes no lock and writes nothing, so it can be used while the server
-//! is running.
+//! settings. It listens on no port, takes no lock and writes nothing, so it can be used while the
+//! server is running.
+
+mod ports;
 
 use crate::serve::{BAD_CONFIG, fail};
 use config::{Effective, Loaded};
@@ -14,7 +16,8 @@ pub(crate) fn run(loaded: &Loaded) -> ExitCode {
     let of_server = server::check(&loaded.config).into_iter();
     let of_server = of_server.map(|error| (error.exit_code(), error.to_string()));
     let of_http = crate::admin::check(&loaded.config).into_iter();
-    let errors = of_server.chain(of_http.map(|error| (BAD_CONFIG, error.to_string())));
+    let others = of_http.map(|error| error.to_string()).chain(ports::check(&loaded.config));
+    let errors = of_server.chain(others.map(|text| (BAD_CONFIG, text)));
     let codes: Vec<ExitCode> = errors.map(|(code, text)| fail(code, &text)).collect();
     codes.first().copied().unwrap_or_else(|| {
         tracing::info!("the configuration is valid");

@@ -13,7 +13,7 @@ use e2e::tree::{self, Tree};
 use std::ffi::OsStr;
 use std::io::{Read, Write};
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Output, Stdio};
 
 /// The first writes. Together they use every property that a node can have, except being ephemeral.
@@ -183,6 +183,33 @@ fn the_files_give_a_backup(kind: &Kind) -> Result<()> {
 }
 
 on_each_engine!(the_files_give_a_backup);
+
+#[test]
+fn retention_keeps_the_newest_backups_and_all_other_files() -> Result<()> {
+    let (server, scratch) = (Server::start(Kind::QUORATE, config())?, tempfile::tempdir()?);
+    let (dir, data) = (scratch.path(), server.data_directory());
+    let others = ["backup-2001-01-01T000000.000Z.gz.pinned", "backup-old.gz", "snapshot.1"];
+    for name in others.into_iter().chain(["backup-2001-01-01T000000.000Z.gz"]) {
+        std::fs::write(dir.join(name), "")?;
+    }
+    let (to, data) = (dir.to_string_lossy(), data.to_string_lossy());
+    let mut written = Vec::new();
+    for script in [FIRST, "create /second\n", LATER] {
+        play(server.address(), script)?;
+        let output = run("backup", &[&to, "--keep", "2", "--from-data", &data], "")?;
+        written.push(PathBuf::from(output.split_once(": ").context("a path")?.0));
+    }
+    is_refused("backup", &[&to, "--keep", "1", "--from-data", &to], "not a data directory")?;
+    is_refused("backup", &["-", "--keep", "1", "--from-data", &data], "an existing directory")?;
+    let kept = [&written[1..], &others.map(|name| dir.join(name))].concat();
+    ensure!(kept.iter().all(|path| path.exists()) && dir.read_dir()?.count() == kept.len());
+    starts_from(&written[2], Kind::QUORATE, &see(server.address())?)?;
+    // The new backup stays even if the clock has been set back.
+    std::fs::rename(&written[2], dir.join("backup-2999-01-01T000000.000Z.gz"))?;
+    let output = run("backup", &[&to, "--keep", "1", "--from-data", &data], "")?;
+    ensure!(Path::new(output.split_once(": ").context("a path")?.0).exists());
+    Ok(())
+}
 
 #[test]
 fn a_backup_goes_through_a_pipe() -> Result<()> {

@@ -29,7 +29,7 @@ pub(crate) fn secrets() -> Result<TempDir> {
 }
 
 /// Runs our binary in `dir`. Returns its error output if it fails.
-fn run(dir: &Path, line: &str) -> Result<Result<(), String>> {
+pub(crate) fn run(dir: &Path, line: &str) -> Result<Result<(), String>> {
     let (command, words) = line.split_once(' ').context("a command with arguments")?;
     let output = ours(command)?.args(words.split_whitespace()).current_dir(dir).output()?;
     let errors = String::from_utf8_lossy(&output.stderr).into_owned();

@@ -2,11 +2,12 @@
 
 use crate::backup::moment::Moment;
 use crate::backup::snapshot::{State, Target, Written, count};
-use crate::backup::{admin, built, directory, live, subtree};
+use crate::backup::{admin, built, directory, live, retention, subtree};
 use crate::connect::Access;
 use anyhow::{Context, Result, ensure};
 use clap::{ArgGroup, Args};
 use std::io::{self, IsTerminal, Write, stdout};
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 
 /// Back up the state of an ensemble to a file from which any server can start.
@@ -43,6 +44,9 @@ pub struct Backup {
     /// Back up only this znode and its descendants
     #[arg(long, value_name = "PATH", default_value = "/")]
     path: String,
+    /// Write DIR/backup-TIME.gz, then remove all but the newest N files with such names
+    #[arg(long, value_name = "N")]
+    keep: Option<NonZeroUsize>,
     #[command(flatten)]
     access: Access,
     #[command(flatten)]
@@ -61,8 +65,11 @@ pub(crate) fn run(arguments: &Backup) -> Result<()> {
         !is_piped || !stdout().is_terminal(),
         "stdout is a terminal: redirect it, or name a file"
     );
-    let target =
-        Target::new(&if is_piped { std::env::temp_dir() } else { arguments.file.clone() })?;
+    let target = Target::new(&match arguments.keep {
+        Some(_) => retention::new_path(&arguments.file)?,
+        None if is_piped => std::env::temp_dir(),
+        None => arguments.file.clone(),
+    })?;
     let state = arguments.state(&target)?;
     if !state.is_exact {
         eprintln!(
@@ -83,7 +90,7 @@ pub(crate) fn run(arguments: &Backup) -> Result<()> {
     let Written { path, nodes, size, was_there } = target.write(&state)?;
     let there = if was_there { ", unchanged since an earlier backup" } else { "" };
     println!("{}: {nodes} nodes, {size} bytes, the state after {zxid}{there}", path.display());
-    Ok(())
+    arguments.keep.map_or(Ok(()), |keep| retention::remove_old(&arguments.file, &path, keep))
 }
 
 impl Backup {

@@ -152,19 +152,22 @@ fn first_time(path: &Path) -> Option<WallTime> {
 /// The offset of the first record's payload, after its checksum and length.
 const FIRST_RECORD: usize = SnapshotHeader::SIZE + 12;
 
+/// The active engine and its directories; `None` if a path is not laid out as a data directory.
+///
+/// # Errors
+/// If a server could not tell which data to start from.
+pub(crate) fn active_data(data: &Path, log: Option<&Path>) -> Result<Option<(EngineKind, Dirs)>> {
+    let (Ok(member), Ok(_)) = (root(data), log.map(root).transpose()) else { return Ok(None) };
+    let disk = ReadOnly::new(Progress::new("bytes read", 0));
+    if let Some(copy) = (EngineDirs { member: Dirs::single(member) }).interrupted_recovery(&disk)? {
+        bail!("{}: `quorate recover` was interrupted: run it again", copy.display());
+    }
+    locate(&disk, data, log).map(Some)
+}
+
 /// Finds the active engine and its directories. The operator may also pass an engine's own
 /// directory, or `version-2`.
 fn locate(disk: &ReadOnly, data: &Path, log: Option<&Path>) -> Result<(EngineKind, Dirs)> {
-    let root = |dir: &Path| -> Result<PathBuf> {
-        let mut root = std::path::absolute(dir)?;
-        if root.ends_with(VERSION_DIR) && !root.join(VERSION_DIR).is_dir() {
-            root.pop();
-        }
-        let folders = EngineKind::ALL.map(|engine| engine.capabilities().folder);
-        let has_data = folders.iter().any(|folder| root.join(folder).join(VERSION_DIR).is_dir());
-        ensure!(has_data, "{}: not a data directory: it has no {VERSION_DIR}", dir.display());
-        Ok(root)
-    };
     let data = root(data)?;
     let all = EngineDirs { member: Dirs { log: log.map_or(Ok(data.clone()), root)?, data } };
     let engine = all.in_force(disk)?.unwrap_or(EngineKind::Zab);
@@ -181,5 +184,17 @@ fn locate(disk: &ReadOnly, data: &Path, log: Option<&Path>) -> Result<(EngineKin
     }
 }
 
+fn root(dir: &Path) -> Result<PathBuf> {
+    let mut root = std::path::absolute(dir)?;
+    if root.ends_with(VERSION_DIR) && !root.join(VERSION_DIR).is_dir() {
+        root.pop();
+    }
+    let folders = EngineKind::ALL.map(|engine| engine.capabilities().folder);
+    let has_data = folders.iter().any(|folder| root.join(folder).join(VERSION_DIR).is_dir());
+    ensure!(has_data, "{}: not a data directory: it has no {VERSION_DIR}", dir.display());
+    Ok(root)
+}
+
 const VERSION_DIR: &str = "version-2";
-const JOURNAL_READS_MAX: u32 = 5;
+/// How often the journal of a running server is read before an error counts.
+pub(crate) const JOURNAL_READS_MAX: u32 = 5;

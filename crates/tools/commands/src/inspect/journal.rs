@@ -140,7 +140,7 @@ fn sum_up(
     Ok(())
 }
 
-fn describe(torn: &TornTail) -> String {
+pub(crate) fn describe(torn: &TornTail) -> String {
     let TornTail { path, offset, bytes, damage } = torn;
     let path = path.display();
     format!(

@@ -4,18 +4,22 @@
 //! It reads every snapshot and every log to the end, and verifies their checksums. Then it loads
 //! the newest good snapshot into a tree, and replays the log onto it. After each transaction it
 //! compares the tree's digest with the digest in the log. A server does the same at startup, but
-//! this command repairs nothing.
+//! this command repairs nothing. With Raft, Paxos and Totem, the journal takes the place of the logs.
 
+use crate::backup::directory;
 use crate::inspect::disk::Inspected;
 use crate::inspect::kind::Kind;
 use crate::inspect::snapshot::{Census, OWNERS, census, zxid_by_name};
-use crate::inspect::{Verdict, log};
+use crate::inspect::{Verdict, journal, log};
 use anyhow::{Context, Result, bail};
 use base::Zxid;
 use clap::Args;
+use node::EngineKind;
+use node::migration::MigrateError;
 use sorted::SortedMap;
 use std::io::Write;
 use std::path::{Path, PathBuf};
+use storage::journal::{list_segments, read_journal};
 use storage::{
     Error, Finding, LogReader, ReadOptions, SnapshotFile, SnapshotItem, Tail, list_logs,
     list_snapshots,
@@ -41,6 +45,8 @@ pub(crate) struct Arguments {
 
 /// How many digest mismatches are listed.
 const MISMATCHES_SHOWN: u64 = 10;
+const INCOMPLETE: &str = "this member has not caught up since it started without data: it starts, \
+                          but its files are not a complete copy";
 
 pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Verdict> {
     let tail = if arguments.live { Tail::Live } else { Tail::Closed };
@@ -55,14 +61,33 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Verdict>
         }
         return check.conclude();
     }
-    let dir = version_dir(path)?;
-    let log_dir = arguments.log_dir.as_deref().map_or(Ok(dir.clone()), version_dir)?;
+    let log_path = arguments.log_dir.as_deref();
+    let active = directory::active_data(path, log_path)?;
+    let journalled = active.filter(|(engine, _)| *engine != EngineKind::Zab).map(|(_, dirs)| dirs);
+    let (dir, log_dir) = match &journalled {
+        Some(dirs) => (dirs.snapshots(), dirs.logs()),
+        None => (version_dir(path)?, version_dir(log_path.unwrap_or(path))?),
+    };
     let mut check = Check { disk: Inspected::read_only(), options, out, verdict };
     let newest = check.snapshots(&dir)?;
-    check.logs(&log_dir)?;
+    let has_journal = log_dir.is_dir() && !list_segments(&check.disk, &log_dir)?.is_empty();
+    let is_readable = match (has_journal, &journalled) {
+        (true, _) => check.journal(&log_dir)?,
+        (false, Some(_)) => {
+            let dir = log_dir.display();
+            check.bad(&format!("{dir}: no journal; if there is a dataLogDir, pass --log-dir"))?;
+            false
+        }
+        (false, None) => check.logs(&log_dir).map(|()| true)?,
+    };
     match newest {
-        Some(newest) => check.replay(&newest, &log_dir)?,
         None => check.bad("no valid snapshot: a server will not start on this directory")?,
+        Some(_) if !is_readable => {}
+        Some(_) if journalled.is_some() => check.replay_journal(path, log_path)?,
+        Some(_) if has_journal => {
+            writeln!(check.out, "note no replay: the path does not show the journal's engine")?;
+        }
+        Some(newest) => check.replay(&newest, &log_dir)?,
     }
     check.conclude()
 }
@@ -187,6 +212,47 @@ impl Check<'_> {
             Some(error) => self.bad(&log::explain(&self.disk, &error)),
             None => Ok(()),
         }
+    }
+
+    /// Checks every segment of a journal. Returns whether a member could read it.
+    fn journal(&mut self, dir: &Path) -> Result<bool> {
+        let is_live = self.options.tail == Tail::Live;
+        let read = || read_journal(&self.disk, dir, None, |_| {});
+        // A running server appends to the journal and purges files, which can look like corruption.
+        let reads = if is_live { directory::JOURNAL_READS_MAX } else { 1 };
+        let survey = match (1..reads).find_map(|_| read().ok()).map_or_else(read, Ok) {
+            Ok(survey) => survey,
+            Err(error) => return self.bad(&error.to_string()).map(|()| false),
+        };
+        match survey.torn.as_ref().filter(|_| !is_live) {
+            Some(torn) => self.bad(&journal::describe(torn))?,
+            None => {
+                let (segments, entries) =
+                    (survey.segments.len(), survey.next().0 - survey.first().0);
+                writeln!(
+                    self.out,
+                    "ok   {}: {segments} segments, {entries} entries",
+                    dir.display()
+                )?;
+            }
+        }
+        Ok(true)
+    }
+
+    /// Builds the tree that a member would have if all entries of its journal were committed.
+    fn replay_journal(&mut self, data: &Path, log: Option<&Path>) -> Result<()> {
+        let tree = match directory::read(data, log, None) {
+            Ok(state) => state.tree,
+            Err(error) if matches!(error.downcast_ref(), Some(MigrateError::Incomplete(_))) => {
+                return self.bad(INCOMPLETE);
+            }
+            Err(error) => return self.bad(&format!("replay: {error:#}")),
+        };
+        let (wrong, nodes, last) = (tree.digest_mismatches(), tree.node_count(), tree.last_zxid());
+        if wrong > 0 {
+            return self.bad(&format!("{wrong} digests do not match: the replica has diverged"));
+        }
+        Ok(writeln!(self.out, "ok   replay: {nodes} nodes, last zxid {last}")?)
     }
 
     fn findings(&mut self, findings: &[Finding]) -> Result<()> {

@@ -1,0 +1,44 @@
+//! `backup --keep`: names backups after their time, and removes the oldest.
+//!
+//! Names use the time and not the zxid, because zxids go back after a restore. Only files with
+//! exactly such a name are ever removed, so the directory may also hold other files.
+
+use anyhow::{Context, Result, ensure};
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use sorted::SortedSet;
+use std::fs;
+use std::num::NonZeroUsize;
+use std::path::{Path, PathBuf};
+
+/// The path for a backup that is taken now.
+///
+/// # Errors
+/// If `dir` is not a directory.
+pub(crate) fn new_path(dir: &Path) -> Result<PathBuf> {
+    ensure!(dir.is_dir(), "{}: --keep needs an existing directory", dir.display());
+    Ok(dir.join(Timestamp::now().strftime(NAME).to_string()))
+}
+
+/// Removes all but `keep` backups from `dir`. `newest` always stays, even if the clock was set back.
+///
+/// # Errors
+/// If the directory cannot be listed, or a file cannot be removed.
+pub(crate) fn remove_old(dir: &Path, newest: &Path, keep: NonZeroUsize) -> Result<()> {
+    let mut older = SortedSet::new();
+    for entry in fs::read_dir(dir).with_context(|| dir.display().to_string())? {
+        let entry = entry?;
+        let is_backup = DateTime::strptime(NAME, entry.file_name().as_encoded_bytes()).is_ok();
+        if is_backup && entry.path() != newest {
+            older.insert(entry.path());
+        }
+    }
+    for path in older.iter().take(older.len().saturating_sub(keep.get() - 1)) {
+        fs::remove_file(path).with_context(|| path.display().to_string())?;
+        println!("{}: removed", path.display());
+    }
+    Ok(())
+}
+
+/// The name of a backup, in UTC. Such names sort by time.
+const NAME: &str = "backup-%Y-%m-%dT%H%M%S%.3fZ.gz";
