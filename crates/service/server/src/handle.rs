@@ -105,6 +105,19 @@ impl Handle {
         }
     }
 
+    /// Whether this server does its part in the ensemble: it serves under a leader, and its vote
+    /// counts if it is a voter. Always true for a standalone server.
+    #[must_use]
+    pub fn is_full_member(&self) -> bool {
+        let Some(service) = self.0.upgrade() else { return false };
+        let Some(ensemble) = &service.settings.config.ensemble else { return true };
+        service.published.standing().is_some_and(|standing| {
+            let is_voter = standing.status.configuration.is_voter(ensemble.me.0.cast_signed());
+            let is_suspended = standing.relations.as_ref().is_some_and(|it| !it.votes);
+            standing.status.serving && !(is_voter && is_suspended)
+        })
+    }
+
     /// The alarms that are raised.
     #[must_use]
     pub fn alarms(&self) -> Vec<four_letter_words::Alarm> {

@@ -3,6 +3,7 @@
 pub(crate) mod admin;
 mod audit;
 mod backups;
+mod failover;
 mod full_disk;
 mod migrations;
 mod replacements;

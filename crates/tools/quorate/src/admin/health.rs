@@ -7,7 +7,9 @@
 use crate::admin::subject::Subject;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use four_letter_words::Mode;
 use server::Health;
+use std::sync::atomic::Ordering;
 
 /// Liveness: whether the process works, even if it is not serving clients.
 pub(crate) fn live(subject: &Subject) -> Response {
@@ -41,6 +43,26 @@ pub(crate) fn ready(subject: &Subject) -> Response {
             line(StatusCode::SERVICE_UNAVAILABLE, &reason)
         }
     }
+}
+
+/// Readiness for rolling restarts: like [`ready`], but it also requires that the ensemble can rely
+/// on this member. A restarted voter may serve clients before its vote counts, or in read-only mode
+/// before it has found the others. Read-only mode counts only if it began after the member had
+/// rejoined.
+pub(crate) fn rejoined(subject: &Subject) -> Response {
+    let response = ready(subject);
+    let Some(handle) = subject.handle().filter(|_| response.status().is_success()) else {
+        return response;
+    };
+    if handle.is_full_member() {
+        subject.has_rejoined.store(true, Ordering::Relaxed);
+        return response;
+    }
+    let is_read_only = handle.health() == Health::Serves(Mode::ReadOnly.name());
+    if is_read_only && subject.has_rejoined.load(Ordering::Relaxed) {
+        return response;
+    }
+    line(StatusCode::SERVICE_UNAVAILABLE, "this member's vote does not count yet")
 }
 
 /// The response to `qsts`, which needs no quorum.

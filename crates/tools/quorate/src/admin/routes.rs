@@ -11,7 +11,7 @@ use crate::admin::subject::Subject;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Extension, Path, Query, Request, State};
-use axum::http::{Method, StatusCode, header};
+use axum::http::{Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get};
 use config::Admin;
@@ -41,12 +41,19 @@ pub(crate) fn admin(subject: Arc<Subject>, config: Admin) -> Router {
     };
     Router::new()
         .route("/livez", health(health::live))
-        .route("/readyz", health(health::ready))
+        .route("/readyz", get(readiness))
         .route("/startupz", health(health::started))
         .route("/statusz", health(health::status))
         .route("/{*path}", any(command))
         .with_state(Arc::new(site))
         .layer(axum::middleware::map_request(refuse_trace))
+}
+
+/// The stricter probe is a query and not a path, so that a manifest that uses it also works with
+/// earlier releases.
+async fn readiness(State(site): State<Arc<Site>>, uri: Uri) -> Response {
+    let is_strict = uri.query() == Some("rejoined");
+    if is_strict { health::rejoined(&site.subject) } else { health::ready(&site.subject) }
 }
 
 /// Rejects the HTTP method TRACE. It would echo the request headers, even to a script that is not

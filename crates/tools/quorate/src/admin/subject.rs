@@ -1,6 +1,7 @@
 //! The server that the HTTP ports report on.
 
 use server::{Facts, Handle};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use web::Speaks;
 
@@ -18,6 +19,8 @@ pub(crate) struct About {
 /// A reference to the server that is also valid before it starts and after it stops.
 #[allow(missing_debug_implementations)]
 pub(crate) struct Subject {
+    /// Whether a readiness probe has seen the server as a full member of its ensemble.
+    pub(crate) has_rejoined: AtomicBool,
     about: About,
     handle: OnceLock<Handle>,
     /// Why no server is running, if the reason is not an ordinary recovery.
@@ -29,6 +32,7 @@ pub(crate) struct Subject {
 impl Subject {
     pub(crate) fn new(about: About) -> Subject {
         Subject {
+            has_rejoined: AtomicBool::new(false),
             about,
             handle: OnceLock::new(),
             absence: Mutex::default(),
