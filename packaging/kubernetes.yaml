@@ -89,7 +89,8 @@ spec:
             periodSeconds: 5
             failureThreshold: 120
           readinessProbe:
-            httpGet: {path: /readyz, port: admin}
+            # A rolling restart goes on as soon as this passes, so the member's vote must count.
+            httpGet: {path: "/readyz?rejoined", port: admin}
             periodSeconds: 5
           livenessProbe:
             httpGet: {path: /livez, port: admin}

@@ -1,4 +1,4 @@
-# docs/operating/containers.md explains how to build the image, and how to scale.
+# docs/operating/containers.md explains how to build the image, scale, back up and recover.
 image:
   repository: quorate
   # Empty for the chart's appVersion.
@@ -29,11 +29,30 @@ tls:
 # The name of a Secret whose key `token` is required on the admin and metrics ports. Without it, the
 # admin commands `snapshot` and `restore` are disabled.
 tokenSecret: ""
+# The name of a Secret whose key `jaas.conf` enables SASL. Its other keys, such as keytabs, appear in
+# /secrets/jaas.
+jaasSecret: ""
 
 storage:
   size: 10Gi
   # Empty for the cluster's default.
   className: ""
+
+backup:
+  # A cron schedule, such as "0 3 * * *". Empty for no backups.
+  schedule: ""
+  # An existing PersistentVolumeClaim for the backups. It must be mountable on the node of `pod`.
+  claimName: ""
+  # The number of backups to keep.
+  keep: 7
+  # The ordinal of the pod whose files are backed up.
+  pod: 0
+  # A backup needs about twice the memory of the tree.
+  resources: {}
+
+# Pod ordinals, such as [0, 1, 2]. If there are any, ALL servers stop, and an idle pod NAME-tools-N
+# mounts each listed volume, for `quorate recover`, `restore`, `migrate` and `inspect`.
+maintenance: []
 
 # The startup probe allows this long for loading the data.
 startupSeconds: 600
@@ -56,3 +75,18 @@ nodeSelector: {}
 tolerations: []
 # Empty to prefer one pod per node.
 affinity: {}
+# To spread the servers over zones; `labelSelector` defaults to the servers of this release:
+#   - {topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: DoNotSchedule}
+topologySpreadConstraints: []
+priorityClassName: ""
+
+# Empty to run as user and group 1000. Any other value replaces the default entirely. To let
+# OpenShift choose the user: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
+podSecurityContext: {}
+# The container's. Empty for a read-only root file system, and no capabilities or escalation.
+securityContext: {}
+
+# Added to servers and maintenance pods, in the syntax of Kubernetes.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []

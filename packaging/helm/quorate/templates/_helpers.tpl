@@ -36,6 +36,9 @@ members: {{ quote . }}
 {{- with .Values.tokenSecret }}
 http: {{ quote . }}
 {{- end }}
+{{- with .Values.jaasSecret }}
+jaas: {{ quote . }}
+{{- end }}
 {{- end }}
 
 {{- define "quorate.zooCfg" -}}
@@ -74,6 +77,10 @@ http: {{ quote . }}
   {{- $_ := set $keys "sslQuorumReloadCertFiles" true }}
 {{- end }}
 {{- if $hasToken }}{{ $_ := set $keys "quorate.http.tokenFile" "/secrets/http/token" }}{{ end }}
+{{- if $values.jaasSecret }}
+  {{- $_ := set $keys "java.security.auth.login.config" "/secrets/jaas/jaas.conf" }}
+  {{- $_ := set $keys "authProvider.sasl" "org.apache.zookeeper.server.auth.SASLAuthenticationProvider" }}
+{{- end }}
 {{- $servers := int ($values.servers | default $values.replicas) }}
 {{- if lt $servers (int $values.replicas) }}{{ fail "servers must be 0, or at least replicas" }}{{ end }}
 {{- range $pod := until $servers }}

@@ -1,5 +1,4 @@
 {{- $name := include "quorate.name" . }}
-{{- $secrets := include "quorate.secrets" . | fromYaml }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -7,11 +6,9 @@ metadata:
   labels: {{- include "quorate.labels" . | nindent 4 }}
 spec:
   serviceName: {{ $name }}-peers
-  replicas: {{ .Values.replicas }}
+  replicas: {{ if .Values.maintenance }}0{{ else }}{{ .Values.replicas }}{{ end }}
   # All pods start in parallel, since none is ready without a quorum. Updates are still rolling.
   podManagementPolicy: Parallel
-  # A restarted member serves clients shortly before it may vote again.
-  minReadySeconds: 10
   selector:
     matchLabels: {{- include "quorate.selector" . | nindent 6 }}
   template:
@@ -22,12 +19,16 @@ spec:
         checksum/config: {{ include "quorate.zooCfg" . | sha256sum }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
-      automountServiceAccountToken: false
+      {{- include "quorate.podSpec" . | nindent 6 }}
       # Shutdown waits for a snapshot in progress.
       terminationGracePeriodSeconds: 120
-      imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
-      nodeSelector: {{ toJson .Values.nodeSelector }}
-      tolerations: {{ toJson .Values.tolerations }}
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints:
+        {{- $own := dict "matchLabels" (include "quorate.selector" $ | fromYaml) }}
+        {{- range . }}
+        - {{ set (deepCopy .) "labelSelector" (.labelSelector | default $own) | toJson }}
+        {{- end }}
+      {{- end }}
       affinity:
         {{- if .Values.affinity }}
         {{- toYaml .Values.affinity | nindent 8 }}
@@ -40,21 +41,9 @@ spec:
                 labelSelector:
                   matchLabels: {{- include "quorate.selector" . | nindent 20 }}
         {{- end }}
-      securityContext:
-        runAsNonRoot: true
-        runAsUser: 1000
-        runAsGroup: 1000
-        fsGroup: 1000
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
       containers:
-        - name: quorate
-          image: "{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
-          imagePullPolicy: {{ .Values.image.pullPolicy }}
-          args: [--id-from-hostname]
-          env:
-            - {name: ZOO_CONF_DIR, value: /conf}
-            - {name: ZOO_DATA_DIR, value: /data}
+        - args: [--id-from-hostname]
+          {{- include "quorate.memberContainer" . | nindent 10 }}
           ports:
             {{- range $name, $port := include "quorate.clientPorts" . | fromYaml }}
             - {name: {{ $name }}, containerPort: {{ $port }}}
@@ -68,34 +57,14 @@ spec:
             periodSeconds: 5
             failureThreshold: {{ div (int .Values.startupSeconds) 5 }}
           readinessProbe:
-            httpGet: {path: /readyz, port: admin}
+            # A rolling restart goes on as soon as this passes, so the member's vote must count.
+            httpGet: {path: "/readyz?rejoined", port: admin}
             periodSeconds: 5
           livenessProbe:
             httpGet: {path: /livez, port: admin}
             periodSeconds: 10
             failureThreshold: 6
-          resources: {{ toJson .Values.resources }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
-          volumeMounts:
-            - {name: data, mountPath: /data}
-            - {name: config, mountPath: /conf, readOnly: true}
-            # `quorate backup -` writes its file here first.
-            - {name: scratch, mountPath: /tmp}
-            {{- range $use, $_ := $secrets }}
-            - {name: {{ $use }}, mountPath: /secrets/{{ $use }}, readOnly: true}
-            {{- end }}
-      volumes:
-        - name: config
-          configMap: {name: {{ $name }}}
-        - name: scratch
-          emptyDir: {}
-        {{- range $use, $secret := $secrets }}
-        - name: {{ $use }}
-          secret: {secretName: {{ quote $secret }}, defaultMode: 0440}
-        {{- end }}
+      volumes: {{- include "quorate.memberVolumes" . | nindent 8 }}
   volumeClaimTemplates:
     - metadata:
         name: data
