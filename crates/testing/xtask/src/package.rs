@@ -196,11 +196,13 @@ const PROGRAM: u32 = 0o755;
 const SCRIPTS: [&str; 5] =
     ["zkServer.sh", "zkCli.sh", "zkCleanup.sh", "zkTxnLogToolkit.sh", "zkSnapShotToolkit.sh"];
 /// Files of `packaging/`, and their paths in the package.
-const FILES: [(&str, &str); 6] = [
+const FILES: [(&str, &str); 8] = [
     ("zoo.cfg", "etc/quorate/zoo.cfg"),
     ("zookeeper-env.sh", "etc/quorate/zookeeper-env.sh"),
     ("default", "etc/default/quorate"),
     ("quorate.service", "usr/lib/systemd/system/quorate.service"),
+    ("quorate-backup.service", "usr/lib/systemd/system/quorate-backup.service"),
+    ("quorate-backup.timer", "usr/lib/systemd/system/quorate-backup.timer"),
     ("sysusers.conf", "usr/lib/sysusers.d/quorate.conf"),
     ("tmpfiles.conf", "usr/lib/tmpfiles.d/quorate.conf"),
 ];
