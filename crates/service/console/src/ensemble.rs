@@ -1,16 +1,20 @@
 //! Polls the members, and keeps the history for the charts and the list of elections.
 
 mod probe;
+mod survey;
 mod verdict;
 
 pub(crate) use probe::{Report, parse_words};
+pub use survey::Ports;
+pub use verdict::{EnsembleStatus, Link, LinkState, MemberState};
 
 use crate::access::User;
 use crate::api::access::Nothing;
 use crate::api::ensemble::{Election, Overview, Role, Sample};
 use crate::failure::Result;
-use crate::{Console, lock};
+use crate::{Console, Servers, lock};
 use client_core::Host;
+use quorate_client::Client;
 use sorted::SortedMap;
 use std::collections::VecDeque;
 use std::sync::Mutex;
@@ -31,6 +35,9 @@ struct State {
     leader: Option<(i64, usize)>,
 }
 
+/// Each address with its response, or the reason why there is none.
+type Reports = Vec<(Host, std::result::Result<Report, String>)>;
+
 /// One address of `--server`.
 struct Polled {
     host: Host,
@@ -50,29 +57,49 @@ pub(crate) async fn overview(user: &User<'_>, _: Nothing) -> Result<Overview> {
 }
 
 pub(crate) async fn poll(console: &Console) {
-    let Some(servers) = &console.options.servers else { return };
-    let known = console.monitor.reports();
-    let probe = |server: crate::servers::Server| {
-        let before = known.iter().find(|(host, _)| *host == server.host).map(|(_, it)| it.clone());
-        async move {
-            let report = probe::ask(&server, before.unwrap_or_default()).await;
-            (server.host, report.map_err(|error| error.to_string()))
-        }
-    };
-    let reports = servers.each(probe).await;
-    let mut serving = reports.iter().flat_map(|(_, it)| it).filter(|it| it.status.role.is_some());
-    let needs_configuration = serving.clone().all(|it| it.status.membership.is_none())
-        && serving.any(|it| it.role() != Role::Standalone);
-    lock(&console.monitor.0).record(reports, now());
-    if needs_configuration && let Ok(client) = console.logins.client(&None, servers) {
-        let read = client.with_timeout(POLL_INTERVAL / 4).config().await;
-        if let Ok((text, _)) = read {
-            lock(&console.monitor.0).configuration = String::from_utf8(text.into()).ok();
-        }
+    let (Some(servers), monitor) = (&console.options.servers, &console.monitor) else { return };
+    if monitor.record(monitor.ask(servers).await, TEST_AGE_MAX)
+        && let Ok(client) = console.logins.client(&None, servers)
+    {
+        monitor.read_configuration(&client).await;
     }
 }
 
 impl Monitor {
+    async fn ask(&self, servers: &Servers) -> Reports {
+        let known = self.reports();
+        let probe = |server: crate::servers::Server| {
+            let before = known.iter().find(|(host, _)| *host == server.host);
+            let before = before.map(|(_, report)| report.clone());
+            async move {
+                let report = probe::ask(&server, before.unwrap_or_default()).await;
+                (server.host, report.map_err(|error| error.to_string()))
+            }
+        };
+        servers.each(probe).await
+    }
+
+    /// Records a poll, without the link tests that are older than `age_max`. Returns whether the
+    /// configuration must be read from the tree, because no member has reported it.
+    fn record(&self, mut reports: Reports, age_max: Duration) -> bool {
+        let responses = reports.iter_mut().flat_map(|(_, report)| report);
+        for tests in responses.filter_map(|report| report.status.links.as_mut()) {
+            tests.retain(|test| Duration::from_millis(test.age_ms) <= age_max);
+        }
+        let responses = reports.iter().flat_map(|(_, report)| report);
+        let mut serving = responses.filter(|it| it.status.role.is_some());
+        let needs_configuration = serving.clone().all(|it| it.status.membership.is_none())
+            && serving.any(|it| it.role() != Role::Standalone);
+        lock(&self.0).record(reports, now());
+        needs_configuration
+    }
+
+    async fn read_configuration(&self, client: &Client) {
+        if let Ok((text, _)) = client.with_timeout(POLL_INTERVAL / 4).config().await {
+            lock(&self.0).configuration = String::from_utf8(text.into()).ok();
+        }
+    }
+
     /// The members that responded to the last poll.
     pub(crate) fn reports(&self) -> Vec<(Host, Report)> {
         let report = |member: &Polled| Some((member.host.clone(), member.fresh()?.clone()));
@@ -118,7 +145,7 @@ impl Polled {
 }
 
 impl State {
-    fn record(&mut self, reports: Vec<(Host, std::result::Result<Report, String>)>, now: u64) {
+    fn record(&mut self, reports: Reports, now: u64) {
         let responses = reports.iter().flat_map(|(_, report)| report);
         let head = responses.filter(|it| it.role() == Role::Leader).filter_map(Report::zxid).max();
         for (index, (host, report)) in reports.into_iter().enumerate() {
@@ -193,5 +220,7 @@ fn now() -> u64 {
 }
 
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// While the console polls, a member repeats each link test sooner than this.
+const TEST_AGE_MAX: Duration = Duration::from_secs(15);
 const HISTORY_MS: u64 = 600_000;
 const ELECTIONS_MAX: usize = 20;

@@ -1,7 +1,8 @@
 //! The web console for ensembles, the registry and transactions.
 //!
 //! The page in `pages` calls the functions in the table in `api.rs`. `quorate console` serves all
-//! views; an agent serves the registry's view at `/ui`.
+//! views; an agent serves the registry's view at `/ui`. `quorate ensemble` gets the verdict of the
+//! ensemble view through [`Ports::status`].
 //!
 //! # Invariants
 //!
@@ -29,6 +30,7 @@ mod value;
 #[cfg(test)]
 mod tests;
 
+pub use ensemble::{EnsembleStatus, Link, LinkState, MemberState, Ports};
 pub use servers::Servers;
 pub use upstream::{Exchange, Http, Upstream};
 

@@ -33,7 +33,7 @@ pub use date::java_date;
 pub use dump::{Buckets, Dump, Sessions};
 pub use environment::{Environment, java_arch};
 pub use server::{Mode, Server, Stat};
-pub use status::{Alarm, Election, MemberStatus, SessionWatch};
+pub use status::{Alarm, Election, LinkTest, MemberStatus, SessionWatch};
 pub use top::{Measure, RateLimit, Top, TopRow, printable};
 pub use version::{COMPATIBLE_VERSION, full_version};
 pub use watches::{WatchesByPath, WatchesBySession, WatchesSummary};

@@ -61,6 +61,24 @@ pub struct MemberStatus {
     pub elections: Vec<Election>,
     /// The alarms that are raised.
     pub alarms: Vec<Alarm>,
+    /// The last test of the link to each other member; `None` in releases that do not test links.
+    /// A request starts new tests, and a later request gets their results.
+    pub links: Option<Vec<LinkTest>>,
+}
+
+/// The result of a test connection to another member.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct LinkTest {
+    /// The other member's id.
+    pub to: i64,
+    /// The time since the test began.
+    pub age_ms: u64,
+    /// Whether the port accepted the connection, and then responded or closed it. ZooKeeper and
+    /// releases that do not test links close it.
+    pub is_open: bool,
+    /// Why the test failed; `None` if the member responded.
+    pub error: Option<String>,
 }
 
 /// A condition that needs an operator's attention.
@@ -92,8 +110,8 @@ pub struct Election {
     /// Why the member had stopped serving before this epoch; `None` if the process had just
     /// started.
     pub cause: Option<String>,
-    /// How long the member was not serving before this epoch; `None` if the process had just
-    /// started.
+    /// How long the member could not commit before this epoch, including the time that it took to
+    /// detect the failure; `None` if the process had just started.
     pub unavailable_ms: Option<u64>,
 }
 

@@ -259,6 +259,14 @@ pub trait StoppedLog {
     /// If the engine cannot recover from this log.
     fn end(&self, me: NodeId, initial: &Membership, log: &Log) -> Result<(u64, u64), RecoverError>;
 
+    /// The ballot in which the newest value of the log was first proposed, as round and proposer.
+    /// Only for an engine whose [`StoppedLog::end`] reports a promise, which says nothing about the
+    /// log.
+    fn newest_ballot(&self, log: &Log) -> Option<(u64, u64)> {
+        let _ = log;
+        None
+    }
+
     /// The members, encoded as in the base of the engine's log.
     ///
     /// # Errors

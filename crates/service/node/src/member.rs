@@ -98,6 +98,8 @@ pub struct Member<S> {
     persisted: Lsn,
     /// The wall time of the last input that had one.
     wall: WallTime,
+    /// See [`Member::last_heartbeat`].
+    last_heartbeat: Time,
     /// No session expires before this time.
     expiry_not_before: Time,
     /// Requests that connections submitted as a result of receiving replies. A reply can unblock
@@ -172,6 +174,7 @@ impl<S: Shared> Member<S> {
             unwritten: None,
             persisted: Lsn::ZERO,
             wall,
+            last_heartbeat: Time::ZERO,
             expiry_not_before: Time::ZERO,
             follow_up: Submissions::default(),
             spare: Submissions::default(),

@@ -25,6 +25,7 @@
 mod frozen;
 mod history;
 mod note;
+mod rank;
 mod rescue;
 mod source;
 mod target;
@@ -33,6 +34,7 @@ mod tests;
 
 pub use history::History;
 pub use note::EngineDirs;
+pub use rank::Rank;
 pub use rescue::Survivor;
 pub use source::{End, Standing};
 

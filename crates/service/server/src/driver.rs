@@ -27,6 +27,7 @@ mod failures;
 mod latencies;
 mod memory_guard;
 mod pace;
+mod publish;
 mod samples;
 
 pub(crate) use deadline::Deadline;
@@ -45,7 +46,7 @@ use crate::peers::{LinkEvent, Peers};
 use crate::published::Published;
 use crate::reads::Read;
 use crate::restore;
-use crate::standing::{RoleTracker, Standing};
+use crate::standing::RoleTracker;
 use crate::tree_source::TreeSource;
 use base::{Machine, Time, Zxid};
 use broadcast::LinkId;
@@ -218,6 +219,7 @@ impl Driver {
         self.count_decided();
         let ended = self.clock.now();
         if ended.since(self.published_at) >= PUBLISH_EVERY {
+            self.sample_contact();
             self.published_at = ended;
             self.publish();
         }
@@ -422,18 +424,6 @@ impl Driver {
 
     fn count(&self, act: impl FnOnce(&mut metrics::Counters)) {
         self.published.counters(|counters| act(&mut counters.metrics.counters));
-    }
-
-    /// Publishes the member's role and progress for threads that must not wait for the driver.
-    pub(crate) fn publish(&mut self) {
-        let Some(status) = self.member.status() else { return };
-        self.serves = status.serving.then_some(status.role);
-        if self.serves.is_none() {
-            self.latencies.forget();
-            self.samples.forget();
-        }
-        let relations = self.member.relations();
-        self.published.stands(Standing { relations, ..self.journey.standing(status) });
     }
 
     fn happened(&mut self, event: &Event) {

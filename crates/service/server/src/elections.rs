@@ -1,6 +1,6 @@
 //! The member's recent elections and their causes, for `qsts`.
 
-use base::{NodeId, WallTime};
+use base::{NodeId, WallTime, Zxid};
 use four_letter_words::Election;
 use std::collections::VecDeque;
 use trace::{Ensemble as Event, Notice};
@@ -10,10 +10,15 @@ use trace::{Ensemble as Event, Notice};
 pub(crate) struct Elections {
     /// Oldest first.
     pub(crate) recent: VecDeque<Election>,
-    /// When and why the member stopped serving; `None` while it serves, and after a start.
+    /// Since when and why the member cannot commit; `None` while it serves, and after a start.
     pub(crate) interruption: Option<(WallTime, String)>,
     /// The voters that the current election is waiting for.
     pub(crate) missing: Vec<NodeId>,
+    /// The last time at which the ensemble is known to have worked. A failure is detected only
+    /// after a timeout, and clients wait during that time too.
+    last_contact: Option<WallTime>,
+    /// The committed zxid and the number of token rotations at the last sample.
+    progress: (Zxid, u64),
 }
 
 impl Elections {
@@ -32,17 +37,30 @@ impl Elections {
         }
     }
 
+    /// Records that the ensemble worked at this time.
+    pub(crate) fn note_contact(&mut self, at: WallTime) {
+        self.last_contact = self.last_contact.max(Some(at));
+    }
+
+    /// Records a sample of the member's progress. A change happened after the previous sample.
+    pub(crate) fn note_progress(&mut self, progress: (Zxid, u64), previous_sample: WallTime) {
+        if std::mem::replace(&mut self.progress, progress) != progress {
+            self.note_contact(previous_sample);
+        }
+    }
+
     /// Records why the member stopped serving. Only the first cause is kept, because later causes
     /// only describe failed attempts to recover from the first.
     fn interrupt(&mut self, cause: String, now: WallTime) {
         if !self.recent.is_empty() {
-            self.interruption.get_or_insert((now, cause));
+            self.interruption.get_or_insert((self.last_contact.unwrap_or(now).min(now), cause));
         }
     }
 
     fn resume(&mut self, epoch: i64, leader: Option<NodeId>, now: WallTime) {
         let (since, cause) = self.interruption.take().unzip();
         self.missing.clear();
+        self.last_contact = Some(now);
         if self.recent.back().is_some_and(|last| last.epoch == epoch) {
             return; // a reconnect, not an election
         }
@@ -65,7 +83,7 @@ const RECENT_MAX: usize = 16;
 
 #[cfg(test)]
 mod tests {
-    use super::{Elections, Event, NodeId, RECENT_MAX, WallTime};
+    use super::{Elections, Event, NodeId, RECENT_MAX, WallTime, Zxid};
 
     #[test]
     fn an_election_has_the_first_cause_and_a_reconnect_is_none() {
@@ -77,8 +95,22 @@ mod tests {
             elections.note(event, Some(leader), WallTime(now));
         }
         let seen = elections.recent.iter().map(|it| (it.cause.as_deref(), it.unavailable_ms));
-        assert_eq!(Vec::from_iter(seen), [(None, None), (Some("lost leader 3: c"), Some(2))]);
+        assert_eq!(Vec::from_iter(seen), [(None, None), (Some("lost leader 3: c"), Some(3))]);
         (3..99).for_each(|epoch| elections.note(&serves(epoch), Some(leader), WallTime(9)));
         assert_eq!(elections.recent.len(), RECENT_MAX);
+    }
+
+    #[test]
+    fn an_outage_includes_the_time_to_detect_the_failure() {
+        let (mut elections, leader) = (Elections::default(), NodeId(3));
+        let serves = |epoch| Event::Established { epoch, supporters: Vec::new() };
+        elections.note(&serves(1), Some(leader), WallTime(0));
+        elections.note_progress((Zxid(7), 0), WallTime(1_000));
+        elections.note_contact(WallTime(500));
+        elections.note_progress((Zxid(7), 0), WallTime(9_000));
+        let lost = Event::LeaderLost { leader, reason: String::new() };
+        elections.note(&lost, None, WallTime(11_075));
+        elections.note(&serves(2), Some(leader), WallTime(11_300));
+        assert_eq!(elections.recent[1].unavailable_ms, Some(10_300));
     }
 }

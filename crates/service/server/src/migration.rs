@@ -1,10 +1,9 @@
 //! Operations on a stopped server's data, for `quorate migrate` and `quorate recover`.
 //! [`node::migration`] does the work; this module finds the directories and locks them.
 
-use crate::StartError;
 use crate::clock::Clock;
-use crate::engine;
 use crate::settings::Settings;
+use crate::{OtherMembers, StartError, engine, other_members, peers};
 use config::Config;
 use node::EngineKind;
 use node::migration::{EngineDirs, MigrateError, Migration, Moved, Standing, Survivor};
@@ -59,6 +58,7 @@ impl MigrationError {
 pub struct Stopped {
     migration: Migration,
     engine: EngineKind,
+    config: Config,
     _locks: Vec<DirLock>,
 }
 
@@ -70,8 +70,8 @@ impl Stopped {
     pub fn take(mut config: Config) -> Result<Stopped, MigrationError> {
         let locks = engine::take_dirs(&mut config, false)?;
         let engine = config.ensemble.as_ref().map_or(EngineKind::Zab, |it| it.engine.kind);
-        let migration = migration(config)?;
-        Ok(Stopped { migration, engine, _locks: locks })
+        let migration = migration(config.clone())?;
+        Ok(Stopped { migration, engine, config, _locks: locks })
     }
 
     /// Reads the data from which a new ensemble would start. Writes nothing.
@@ -80,6 +80,23 @@ impl Stopped {
     /// If the data is missing or invalid.
     pub fn survivor(&self) -> Result<Survivor, MigrationError> {
         Ok(self.migration.survivor(&StdDisk, self.engine)?)
+    }
+
+    /// Connects to the other members, to find out whether they run. They are those of the
+    /// configuration file or, if it lists no others, those that the data directory lists.
+    ///
+    /// # Errors
+    /// If the certificates or keys for connections between members cannot be used.
+    pub fn other_members(&self, survivor: &Survivor) -> Result<OtherMembers, MigrationError> {
+        let (listed, me) = (&self.migration.initial, self.migration.me.0.cast_signed());
+        let copied = other_members::remembered(&self.config.storage.data_dir);
+        let membership = other_members::to_test(me, listed, [survivor.stored_membership(), copied]);
+        let tests =
+            Settings::new(self.config.clone(), String::new()).peers().and_then(|settings| {
+                peers::test_once(settings, me, self.engine, &membership).map_err(StartError::System)
+            });
+        let tests = tests.map_err(|error| MigrationError::Configuration(Box::new(error)))?;
+        Ok(OtherMembers { membership, tests })
     }
 
     /// Checks that this server would be the only voter after [`Stopped::start_anew`].

@@ -100,6 +100,7 @@ impl Server {
         let may_create = config.storage.dir_autocreate;
         let locks = engine::take_dirs(&mut config, may_create)?;
         restore::forget(&config.storage.data_dir);
+        crate::other_members::remember(&config);
         let recovered = Recovered::on(StdDisk, config, options)?;
         if let Some(error) = storage::unsynced_names() {
             tracing::warn!(%error, "{UNSYNCED_NAMES}");
@@ -380,13 +381,13 @@ where
     let (inbox, failure) = (Arc::new(Inbox::default()), Failure::default());
     let workers: Vec<_> = places.iter().map(|place| Arc::clone(&place.worker)).collect();
     let peer_tls = peers.tls.clone();
-    let home = LinkContext::new(Arc::clone(&inbox), places, peers);
+    let home = Arc::new(LinkContext::new(Arc::clone(&inbox), places, peers));
     let driver = Driver::new(Parts {
         member,
         outputs,
         journal: Box::new(journal),
         hub: Arc::clone(&hub),
-        peers: Peers::new(Arc::new(home)),
+        peers: Peers::new(Arc::clone(&home)),
         ensemble: settings.config.ensemble.clone().map(Box::new),
         clock,
         sync_warning: settings.config.storage.sync_warning,
@@ -408,6 +409,7 @@ where
         deadline: Deadline::default(),
         earlier: Notify::new(),
         peer_tls,
+        link_tests: crate::peers::LinkTests::new(home),
         ports,
         handshakes,
         snapshots,

@@ -15,7 +15,7 @@ use crate::journalist::Journalist;
 use crate::limit_log::LimitReached;
 use crate::limits::Limits;
 use crate::listener::{self, Port};
-use crate::peers::PeerTls;
+use crate::peers::{LinkTests, PeerTls};
 use crate::published::Published;
 use crate::reads::Reads;
 use crate::relief::{Absences, Relief};
@@ -59,6 +59,7 @@ pub(crate) struct Service {
     pub(crate) handshakes: Option<Handshakes>,
     /// `None` if no connection between members uses TLS.
     pub(crate) peer_tls: Option<Arc<PeerTls>>,
+    pub(crate) link_tests: LinkTests,
     pub(crate) limits: Limits,
     pub(crate) snapshots: Snapshots,
     pub(crate) reads: Reads,

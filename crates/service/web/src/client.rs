@@ -69,6 +69,13 @@ impl Client {
         Ok(Client { url, tls, token })
     }
 
+    /// The host and the port of the client's URL.
+    #[must_use]
+    pub fn address(&self) -> (&str, u16) {
+        let port = self.url.port_u16().unwrap_or(if self.tls.is_some() { 443 } else { 80 });
+        (base::resolvable_host(self.url.host().unwrap_or_default()), port)
+    }
+
     /// Sends a request whose URI is a path relative to the client's URL.
     ///
     /// # Errors
@@ -113,8 +120,7 @@ impl Client {
 
     async fn connect(&self) -> io::Result<Box<dyn Stream>> {
         let host = self.url.host().unwrap_or_default();
-        let port = self.url.port_u16().unwrap_or(if self.tls.is_some() { 443 } else { 80 });
-        let socket = TcpStream::connect((base::resolvable_host(host), port)).await?;
+        let socket = TcpStream::connect(self.address()).await?;
         Ok(match &self.tls {
             Some(tls) => Box::new(tls.connect(socket, host).await?),
             None => Box::new(socket),

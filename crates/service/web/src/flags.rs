@@ -91,6 +91,13 @@ impl ClientFlags {
         ClientFlags { tls_ca, identity: Identity { tls_cert, tls_key }, token_file }
     }
 
+    /// Uses this token file unless the flags name one.
+    #[must_use]
+    pub fn or_token_file(mut self, file: Option<PathBuf>) -> ClientFlags {
+        self.token_file = self.token_file.or(file);
+        self
+    }
+
     /// Creates a client for this URL. The flags override the key store and the trust store of
     /// `tls`.
     ///

@@ -9,6 +9,8 @@ mod migrations;
 mod replacements;
 mod restores;
 mod runbook;
+mod status;
+mod survivors;
 mod top;
 mod totem;
 mod validation;

@@ -12,6 +12,7 @@ mod admin;
 mod agent;
 mod check;
 mod container;
+mod ensemble;
 mod init;
 #[cfg(feature = "simulator")]
 mod laboratory;
@@ -69,6 +70,7 @@ enum Command {
     #[cfg(not(feature = "transactions"))]
     Tx(omitted::Omitted),
     Console(web_console::Arguments),
+    Ensemble(ensemble::Arguments),
     Top(top::Arguments),
     Inspect(commands::inspect::Arguments),
     Bench(bench::Arguments),
@@ -137,6 +139,7 @@ fn run(command: Command) -> ExitCode {
             let level = level.as_deref().unwrap_or("warn,console=info,web=info,tls=info");
             logging::to_stderr(Some(level), || web_console::run(&arguments))
         }
+        Command::Ensemble(arguments) => ensemble::run(&arguments),
         Command::Top(arguments) => top::run(&arguments),
         Command::Inspect(arguments) => commands::inspect::run(&arguments),
         Command::Bench(arguments) => bench::run(&arguments),

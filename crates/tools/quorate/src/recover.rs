@@ -1,10 +1,12 @@
 //! `quorate recover`: starts a new ensemble from a surviving member.
 
-use crate::serve::{BAD_CONFIG, fail};
+use crate::serve::{BAD_CONFIG, FAILURE, fail};
 use crate::sources;
 use clap::Args;
 use config::Config;
-use server::{MigrationError, Stopped, Survivor};
+use four_letter_words::printable;
+use server::{MigrationError, OtherMembers, Rank, Stopped, Survivor};
+use std::cmp::Ordering;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -13,7 +15,8 @@ use std::process::ExitCode;
 ///
 /// A write is lost if it was stored only on the members that are gone. The command shows the state
 /// of this server's data, and asks for confirmation before it changes anything. Afterwards this
-/// server is the only voter.
+/// server is the only voter. The command refuses if a quorum is reachable, or if another survivor
+/// is known to have newer data.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Arguments {
@@ -26,15 +29,19 @@ pub(crate) struct Arguments {
     /// Dry run: print the state of this server's data, and change nothing
     #[arg(long)]
     check: bool,
+    /// The rank that --check has printed on another survivor; may be repeated
+    #[arg(long, value_name = "RANK", value_delimiter = ',')]
+    survivor: Vec<Rank>,
 }
 
 const AFTER_HELP: &str = "\
-Stop all members first. If several have survived, run --check on each, and recover the one with the
-highest zxid. Empty the data directories of all others before they start again. The old data is
-kept in version-2.moved-N. See \"Recover from a lost quorum\" in docs/operating/ensembles.md.
+Stop all members first. If several have survived, run --check on each, and pass all their ranks in
+--survivor: the command then names the one to recover. Move the data directories of all others
+aside before they start again. This server's old data is kept in version-2.moved-N. See \"Recover
+from a lost quorum\" in docs/operating/ensembles.md.
 
-Exit codes: 0 done, 1 failure or no confirmation, 2 bad arguments or configuration, 3 the server
-is running, or its data directory cannot be used";
+Exit codes: 0 done, 1 failure, refusal or no confirmation, 2 bad arguments or configuration, 3 the
+server is running, or its data directory cannot be used";
 
 /// Runs the command; results go to stdout, errors to stderr.
 pub(crate) fn run(arguments: &Arguments) -> ExitCode {
@@ -49,12 +56,28 @@ fn perform(arguments: &Arguments, config: Config) -> Result<ExitCode, MigrationE
     let stopped = Stopped::take(config)?;
     let survivor = stopped.survivor()?;
     describe(&survivor);
+    // An interrupted recovery has passed these checks, and has changed the data since.
+    if !survivor.is_interrupted() {
+        let (own, ranks) = (survivor.rank(), &arguments.survivor);
+        if let Some(other) = ranks.iter().find(|other| own.compare(other).is_none()) {
+            return Ok(fail(BAD_CONFIG, &format!("--survivor {other} is of another engine")));
+        }
+        let others = stopped.other_members(&survivor)?;
+        describe_others(&others, &own, ranks);
+        let running = others.objection();
+        if let Some(objection) = running.as_ref().filter(|_| arguments.check) {
+            println!("A recovery would be refused: {objection}.");
+        }
+        if let Some(objection) = running.filter(|_| !arguments.check).or(behind(&own, ranks)) {
+            return Ok(fail(FAILURE, &format!("nothing was changed: {objection}")));
+        }
+    }
     if arguments.check {
         return Ok(ExitCode::SUCCESS);
     }
     stopped.check_recoverable()?;
     if !arguments.yes && !is_confirmed() {
-        return Ok(fail(1, "nothing was changed; answer yes, or pass --yes, to recover"));
+        return Ok(fail(FAILURE, "nothing was changed; answer yes, or pass --yes, to recover"));
     }
     for place in stopped.start_anew(survivor)? {
         println!("the old data is in {}", place.display());
@@ -71,6 +94,7 @@ fn describe(survivor: &Survivor) {
     }
     let standing = survivor.standing();
     println!("{standing}");
+    println!("rank={}", survivor.rank());
     println!("Writes after zxid {} will be lost, even if they were acknowledged.", standing.zxid);
     println!("The last writes before it will be kept, even if they were never acknowledged.");
     if survivor.is_incomplete() {
@@ -80,6 +104,28 @@ fn describe(survivor: &Survivor) {
     }
     println!("Other members that return with their old data are refused.");
     println!("If a quorum of them returns, it forms a second ensemble: keep them stopped.");
+}
+
+fn describe_others(others: &OtherMembers, own: &Rank, ranks: &[Rank]) {
+    for (id, state) in others.states() {
+        let given = ranks.iter().filter(|rank| rank.member().0.cast_signed() == id);
+        let data = match given.filter_map(|rank| rank.compare(own)).max() {
+            Some(Ordering::Greater) => "Its data is newer",
+            Some(Ordering::Equal) => "Its data is the same",
+            Some(Ordering::Less) => "Its data is older",
+            None => "If its data has survived, pass its rank in --survivor",
+        };
+        println!("Member {id} {}. {data}.", printable(&state));
+    }
+}
+
+/// Names the best survivor, if it is ahead of this one.
+fn behind(own: &Rank, ranks: &[Rank]) -> Option<String> {
+    let best = ranks.iter().max_by(|a, b| a.compare(b).unwrap_or(Ordering::Equal))?;
+    (best.compare(own) == Some(Ordering::Greater)).then(|| {
+        let id = best.member().0;
+        format!("member {id} has newer data ({best}) than this one ({own}): recover that member")
+    })
 }
 
 fn is_confirmed() -> bool {

@@ -69,6 +69,12 @@ impl Replica {
         *self.ring.figures()
     }
 
+    /// Whether this member is in an installed ring, rather than forming a new one.
+    #[must_use]
+    pub fn is_ring_operational(&self) -> bool {
+        self.ring.is_operational()
+    }
+
     /// Whether `members` is exactly the configuration that this member knows to be committed.
     #[must_use]
     pub fn has_members(&self, members: &Configuration) -> bool {

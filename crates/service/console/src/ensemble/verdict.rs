@@ -1,46 +1,85 @@
-//! Answers "is the ensemble healthy, and may I restart this member now?" from the last poll.
+//! Answers "is the ensemble healthy, and may I restart this member now?" from the last poll, for
+//! the console and for `quorate ensemble`.
 //!
 //! The advice errs on the safe side. A voter counts as in sync only if no evidence says otherwise.
-//! A member that the console cannot reach never counts as in sync.
+//! A member that the console cannot reach never counts as in sync, and a link counts only if there
+//! is evidence that it works.
 
+mod advice;
+mod election;
+mod links;
 mod roster;
+mod status;
 #[cfg(test)]
 mod tests;
 
+pub use links::{Link, LinkState};
+pub use status::{EnsembleStatus, MemberState};
+
 use super::{Polled, Report, State};
 use crate::api::ensemble::{Health, Member, Overview, Role};
+use links::Links;
 use roster::Roster;
 use sorted::SortedSet;
 
+/// What the last poll shows about the ensemble as a whole.
+struct Verdict {
+    roster: Roster,
+    links: Links,
+    conflicts: Vec<String>,
+}
+
 pub(super) fn overview(state: &State, now: u64) -> Overview {
-    let roster = Roster::of(state);
-    let polled = state.members.iter().enumerate().map(|(index, polled)| {
-        let id = roster.ids[index];
-        let shown = id.filter(|_| roster.is_identified[index]).map(|id| id.to_string());
-        Member { id: shown, ..advise(row(polled), id, &roster) }
-    });
-    let unlisted = roster.unlisted.iter().map(|id| {
-        let detail = match roster.in_sync.contains(id) {
-            true => "The leader reports it as in sync",
-            false => "The leader does not report it as in sync",
+    let mut overview = Verdict::of(state).overview(state, now);
+    for member in overview.members.iter_mut().filter(|it| it.role == Role::Unreachable) {
+        member.may_restart = None;
+        "It does not respond. If it is down, start it.".clone_into(&mut member.restart_advice);
+    }
+    overview
+}
+
+impl Verdict {
+    fn of(state: &State) -> Verdict {
+        let roster = Roster::of(state);
+        Verdict { links: Links::of(state, &roster), roster, conflicts: conflicts(state) }
+    }
+
+    fn overview(&self, state: &State, now: u64) -> Overview {
+        let members = self.members(state);
+        let mut problems = self.conflicts.clone();
+        problems.extend(members.iter().flat_map(|member| self::problems(member, now)));
+        let runs = |id: &i64| self.roster.running.contains(id);
+        let is_cut = |link: &&Link| link.state == LinkState::Down && link.between.iter().all(runs);
+        problems.extend(self.links.all().filter(is_cut).map(Link::describe));
+        problems.extend(state.members.iter().filter_map(differences));
+        problems.extend(state.members.iter().flat_map(alarms));
+        let (health, summary) = summary(&members, &self.roster, &problems);
+        let elections = state.elections.values().rev().cloned().collect();
+        let hints = hints(state, &self.roster);
+        Overview { now, health, summary, problems, hints, members, elections }
+    }
+
+    fn members(&self, state: &State) -> Vec<Member> {
+        let roster = &self.roster;
+        let advise = |member: Member, id| {
+            let (may_restart, restart_advice) = self.advice(member.role, id);
+            Member { may_restart, restart_advice, ..member }
         };
-        let (shown, detail) = (Some(id.to_string()), Some(detail.to_owned()));
-        advise(Member { id: shown, detail, ..Member::default() }, Some(*id), &roster)
-    });
-    let members: Vec<Member> = polled.chain(unlisted).collect();
-    let mut problems = conflicts(state);
-    let has_conflict = !problems.is_empty();
-    problems.extend(members.iter().flat_map(|member| self::problems(member, now)));
-    problems.extend(state.members.iter().filter_map(differences));
-    problems.extend(state.members.iter().flat_map(alarms));
-    let (health, summary) = summary(&members, &roster, &problems);
-    let members = members.into_iter().map(|member| match has_conflict {
-        true => Member { may_restart: None, restart_advice: CONFLICT.to_owned(), ..member },
-        false => member,
-    });
-    let elections = state.elections.values().rev().cloned().collect();
-    let hints = hints(state, &roster);
-    Overview { now, health, summary, problems, hints, members: members.collect(), elections }
+        let polled = state.members.iter().enumerate().map(|(index, polled)| {
+            let id = roster.ids[index];
+            let shown = id.filter(|_| roster.is_identified[index]).map(|id| id.to_string());
+            advise(Member { id: shown, ..row(polled) }, id)
+        });
+        let unlisted = roster.unlisted.iter().map(|id| {
+            let detail = match roster.in_sync.contains(id) {
+                true => "The leader reports it as in sync",
+                false => "The leader does not report it as in sync",
+            };
+            let (shown, detail) = (Some(id.to_string()), Some(detail.to_owned()));
+            advise(Member { id: shown, detail, ..Member::default() }, Some(*id))
+        });
+        polled.chain(unlisted).collect()
+    }
 }
 
 fn row(polled: &Polled) -> Member {
@@ -101,33 +140,6 @@ fn detail(report: &Report) -> Option<String> {
         parts.push("it does not vote until it has caught up".to_owned());
     }
     Some(parts.join("; ")).filter(|detail| !detail.is_empty())
-}
-
-fn advise(member: Member, id: Option<i64>, roster: &Roster) -> Member {
-    let is_voter = id.is_some_and(|id| roster.is_voter(id));
-    let others: SortedSet<i64> =
-        roster.in_sync.iter().copied().filter(|it| Some(*it) != id).collect();
-    let remain = format!("{} of {} voters would remain", others.len(), roster.voters());
-    let (may_restart, advice) = match (member.role, roster.is_quorum(&others)) {
-        (Role::Standalone, _) => {
-            (Some(false), "It is the only server: clients wait until it is back.".to_owned())
-        }
-        (Role::Observer, _) if !is_voter => (Some(true), "An observer does not vote.".to_owned()),
-        (Role::Unreachable, _) => {
-            (None, "It does not respond. If it is down, start it.".to_owned())
-        }
-        _ if !roster.has_leader => {
-            (Some(false), "There is no quorum. Start the missing voters first.".to_owned())
-        }
-        (_, None) => (None, "The console cannot tell which voters form a quorum.".to_owned()),
-        (Role::Leader, Some(true)) => (Some(true), format!("{remain}, and elect a new leader.")),
-        (_, Some(true)) => (Some(true), format!("{remain}, which is a quorum.")),
-        (Role::NotPolled, Some(false)) => {
-            (None, "The quorum may depend on it, but the console does not see it.".to_owned())
-        }
-        (_, Some(false)) => (Some(false), format!("{remain}, which is not a quorum.")),
-    };
-    Member { may_restart, restart_advice: advice, ..member }
 }
 
 fn summary(members: &[Member], roster: &Roster, problems: &[String]) -> (Health, String) {
@@ -236,7 +248,6 @@ fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
     items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
 }
 
-const CONFLICT: &str = "The members contradict each other.";
 /// The lag that is still considered normal. The members are polled a few milliseconds apart, so a
 /// busy follower always seems to lag a little.
 const LAG_MAX: u64 = 20_000;

@@ -7,7 +7,7 @@ use crate::recovery::RecoverError;
 use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{Item, Log, Output, Slot};
 use bytes::Bytes;
-use paxos::{Config, Paxos, Role};
+use paxos::{Config, Mark, Paxos, Role, Run};
 use wire::quorum::Membership;
 
 engine_config!(PaxosConfig, Paxos, "Paxos", names = named);
@@ -43,6 +43,16 @@ impl StoppedLog for Stopped {
         let paxos = recover(me, initial, log, &mut Vec::new())?;
         let status = paxos.status();
         Ok((status.promised.round, status.last_slot))
+    }
+
+    /// A leader proposes values of its own only after those of earlier ballots, and a member votes
+    /// without gaps. A log with such a value therefore has all that was chosen before.
+    fn newest_ballot(&self, log: &Log) -> Option<(u64, u64)> {
+        let base = log.base.as_ref().and_then(|base| Mark::decode(base).ok()?.0.place.origin);
+        let runs = log.slots.iter().filter_map(|slot| Run::read(&slot.body).ok());
+        let origins = runs.filter_map(|run| run.values().map(|(_, value)| value.origin).max());
+        let newest = origins.chain(base).max().unwrap_or_default();
+        Some((newest.round, newest.node.0))
     }
 
     fn configuration(&self, membership: &Membership) -> Result<Bytes, RecoverError> {

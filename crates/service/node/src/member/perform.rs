@@ -87,6 +87,7 @@ impl<S: Shared> Member<S> {
             }
             broadcast::Output::HeartbeatDue { link } => self.heartbeat(now, link),
             broadcast::Output::HeartbeatHeard { from, letter: message, .. } => {
+                self.last_heartbeat = now;
                 self.keeper.heard(from, &message, now, &mut self.outgoing);
             }
             broadcast::Output::Trace(event) => {
@@ -189,6 +190,7 @@ impl<S: Shared> Member<S> {
     }
 
     fn heartbeat(&mut self, now: Time, link: LinkId) {
+        self.last_heartbeat = now;
         let Member { shared, keeper, .. } = self;
         let message = shared.with_clients(|tree, clients| {
             keeper.note_time(tree, now);

@@ -5,7 +5,7 @@ use super::Member;
 use crate::contract::Output;
 use crate::shared::Shared;
 use base::{NodeId, Time, Zxid};
-use broadcast::LinkId;
+use broadcast::{LinkId, Order};
 use wire::quorum::{Membership, Status};
 
 impl<S: Shared> Member<S> {
@@ -25,6 +25,19 @@ impl<S: Shared> Member<S> {
     #[must_use]
     pub fn ring_members(&self) -> Option<Vec<NodeId>> {
         Some(self.engine.replica()?.status().members)
+    }
+
+    /// Whether the engine is Totem, and is forming a new ring.
+    #[must_use]
+    pub fn is_ring_broken(&self) -> bool {
+        self.engine.replica().is_some_and(|replica| !replica.is_ring_operational())
+    }
+
+    /// When a heartbeat last arrived from the leader or, on a leader, from a follower. Zero if there
+    /// was none, or if the engine has no leader.
+    #[must_use]
+    pub fn last_heartbeat(&self) -> Time {
+        if self.order == Order::Requests { Time::ZERO } else { self.last_heartbeat }
     }
 
     /// The member's ensemble identity, and the settings in which it differs from other members.

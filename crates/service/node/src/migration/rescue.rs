@@ -7,18 +7,20 @@
 
 use super::note::has_data;
 use super::source::{End, Reading, Source};
-use super::{EngineDirs, MigrateError, Migration, Standing, target};
+use super::{EngineDirs, MigrateError, Migration, Rank, Standing, target};
 use crate::stopped_log;
-use base::{WallTime, Zxid};
+use base::{NodeId, WallTime, Zxid};
 use broadcast::EngineKind;
 use std::path::PathBuf;
 use storage::{Dirs, Disk, Error};
+use tree::CONFIG_PATH;
 use wire::quorum::Membership;
 use wire::{ErrorCode, Txn, TxnHeader, TxnRecord};
 
 /// The data from which a new ensemble would start.
 #[allow(missing_debug_implementations)]
 pub struct Survivor {
+    me: NodeId,
     engine: EngineKind,
     source: Source,
     /// Whether the source is the copy left by an interrupted call.
@@ -30,6 +32,20 @@ impl Survivor {
     #[must_use]
     pub fn standing(&self) -> &Standing {
         &self.source.standing
+    }
+
+    /// How recent the data is, for comparison with other survivors.
+    #[must_use]
+    pub fn rank(&self) -> Rank {
+        let Source { term, standing, .. } = &self.source;
+        Rank { member: self.me, engine: self.engine, term: *term, zxid: standing.zxid }
+    }
+
+    /// The members that the data lists, which the configuration file may no longer do.
+    #[must_use]
+    pub fn stored_membership(&self) -> Option<Membership> {
+        let tree = &self.source.tree;
+        Membership::of_text(tree.data(tree.find(CONFIG_PATH)?)?, true)
     }
 
     /// Whether this member was still catching up after it had lost its data.
@@ -78,7 +94,7 @@ impl Migration {
         } else {
             self.source(disk, engine, None, Reading::Anyhow)?
         };
-        Ok(Survivor { engine, source, is_copy })
+        Ok(Survivor { me: self.me, engine, source, is_copy })
     }
 
     /// Replaces this member's data with that of a new ensemble, whose identity is derived from
@@ -93,7 +109,7 @@ impl Migration {
         random: u64,
         wall: WallTime,
     ) -> Result<Vec<PathBuf>, MigrateError> {
-        let Survivor { engine, mut source, is_copy } = survivor;
+        let Survivor { engine, mut source, is_copy, .. } = survivor;
         let copy = &self.dirs.recovery_copy().member;
         source.membership = self.alone();
         if !is_copy {

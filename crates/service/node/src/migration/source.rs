@@ -73,6 +73,16 @@ pub(super) struct Source {
     pub(super) standing: Standing,
     /// Whether its member had lost its data, and had not caught up yet.
     pub(super) is_lost: bool,
+    /// See [`Rank`](super::Rank).
+    pub(super) term: (u64, u64),
+}
+
+/// What a member's files contain. The fields are those of [`Source`] and [`Standing`].
+struct Found {
+    tree: Tree,
+    end: End,
+    is_lost: bool,
+    term: (u64, u64),
 }
 
 /// The requirements on the data.
@@ -100,7 +110,7 @@ impl Migration {
         if !has_data(disk, dirs)? {
             return Err(no_data(dirs, engine));
         }
-        let (tree, end, is_lost) = match stopped_log(engine) {
+        let Found { tree, end, is_lost, term } = match stopped_log(engine) {
             None => self.of_txn_log(&Frozen::new(disk), dirs, engine)?,
             Some(rules) => {
                 let order = engine.capabilities().order;
@@ -132,7 +142,7 @@ impl Migration {
             sessions: tree.sessions().count(),
             voters: membership.voters().collect(),
         };
-        Ok(Source { tree, membership, standing, is_lost })
+        Ok(Source { tree, membership, standing, is_lost, term })
     }
 
     fn of_txn_log(
@@ -140,7 +150,7 @@ impl Migration {
         disk: &Frozen<'_>,
         dirs: &Dirs,
         engine: EngineKind,
-    ) -> Result<(Tree, End, bool), MigrateError> {
+    ) -> Result<Found, MigrateError> {
         if has_unfinished_install(disk, dirs)? {
             return Err(MigrateError::HalfInstalled(dirs.snapshots()));
         }
@@ -152,7 +162,8 @@ impl Migration {
         if restored.outcome != Outcome::Restored {
             return Err(no_data(dirs, engine));
         }
-        Ok((tree, End::Epoch(durable.current), durable.is_lost))
+        let term = (durable.current.cast_unsigned(), 0);
+        Ok(Found { tree, end: End::Epoch(durable.current), is_lost: durable.is_lost, term })
     }
 
     fn of_journal(
@@ -161,7 +172,7 @@ impl Migration {
         dirs: &Dirs,
         (rules, order): (&dyn StoppedLog, Order),
         is_own: bool,
-    ) -> Result<(Tree, End, bool), MigrateError> {
+    ) -> Result<Found, MigrateError> {
         let dir = dirs.logs();
         let survey = read_journal(disk, &dir, None, |_| {})?;
         let Some(identity) = survey.identity else { return Err(MigrateError::Lost(dir)) };
@@ -181,7 +192,9 @@ impl Migration {
         let items = rules.items(identity.member, &self.initial, &log)?;
         apply_items(&mut tree, order, &self.keeper, items)
             .map_err(|at| MigrateError::Slot { dir, at })?;
-        Ok((tree, End::Entry { term, index }, log.is_lost))
+        let (end, term) =
+            (End::Entry { term, index }, rules.newest_ballot(&log).unwrap_or((term, 0)));
+        Ok(Found { tree, end, is_lost: log.is_lost, term })
     }
 
     /// The digest is always computed, even if the servers do not use it, because operators use it

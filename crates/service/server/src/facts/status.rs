@@ -46,8 +46,10 @@ impl Facts {
         // With `leaderServes=no` a leader has no `mode`, because it serves no clients. That does
         // not mean that the ensemble has lost its quorum.
         let leads = status.serving && status.role == PeerState::Leading;
+        let links = self.service.link_tests.poll(id(&ensemble.me), ensemble.engine.kind, status);
         MemberStatus {
             id: Some(id(&ensemble.me)),
+            links: Some(links),
             engine: Some(ensemble.engine.kind.name().to_owned()),
             identity: standing.identity(),
             role: if leads { Some(Mode::Leader.name().to_owned()) } else { own.role },

@@ -5,7 +5,7 @@
 //! failed or takes longer than 250 ms.
 
 use super::home::{LinkContext, LinkEvent, WorkerRuntime};
-use super::opening;
+use super::opening::{self, Fresh};
 use super::resolver::Resolver;
 use super::socket::Opened;
 use super::task::{self, NewConnection};
@@ -14,6 +14,7 @@ use broadcast::{Addresses, Channel, LinkId};
 use socket2::{SockRef, TcpKeepalive};
 use sockets::canonical;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
@@ -46,13 +47,22 @@ pub(super) async fn run(
     }
 }
 
-/// Connects to the peer. If the link's task is to authenticate later, this also returns the peer's
-/// host names, because the task needs them for that.
 async fn open(
     home: &LinkContext,
     channel: Channel,
     to: &Addresses,
 ) -> Result<(Opened, Option<Vec<String>>), String> {
+    let (fresh, remote, logs_in) = connect(home, channel, to).await?;
+    Ok((Opened::new(fresh).map_err(|error| format!("{remote}: {error}"))?, logs_in))
+}
+
+/// Connects to the peer, and returns the connection and the peer's address. If the caller is to
+/// authenticate later, this also returns the peer's host names, which it needs for that.
+pub(super) async fn connect(
+    home: &LinkContext,
+    channel: Channel,
+    to: &Addresses,
+) -> Result<(Fresh, SocketAddr, Option<Vec<String>>), String> {
     let (stream, address) = first_of(&home.resolver, to).await?;
     let text = |error: io::Error| error.to_string();
     prepare(&stream, home.settings.tcp_keepalive).map_err(text)?;
@@ -69,7 +79,7 @@ async fn open(
             }
             None => false,
         };
-        Ok((Opened::new(fresh)?, logs_in.then_some(hosts)))
+        Ok((fresh, remote, logs_in.then_some(hosts)))
     };
     opened.await.map_err(|error: io::Error| format!("{address}: {error}"))
 }

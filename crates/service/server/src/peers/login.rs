@@ -9,6 +9,7 @@
 //! unauthenticated connections, and distinguishes them by their first bytes.
 
 use super::opening::{Fresh, Transport};
+use super::probe::REQUEST;
 use broadcast::Channel;
 use sasl::members::{Accepting, Dialling, Hosts, Next, NoLogin};
 use sasl::{Acceptor, Credentials, Initiator};
@@ -177,7 +178,8 @@ async fn exchange(line: &mut impl Line, next: Result<Next, NoLogin>) -> io::Resu
 /// that the engine rejects it.
 async fn opening(line: &mut impl Line, unread: &mut Vec<u8>) -> io::Result<Vec<u8>> {
     loop {
-        match opening_len(unread) {
+        let is_test = unread.starts_with(REQUEST);
+        match if is_test { Ok(Some(REQUEST.len())) } else { opening_len(unread) } {
             Ok(Some(length)) => {
                 let rest = unread.split_off(length);
                 return Ok(std::mem::replace(unread, rest));

@@ -15,10 +15,12 @@
 mod dial;
 mod home;
 mod link;
+mod link_tests;
 mod listen;
 mod login;
 mod opening;
 mod outgoing;
+mod probe;
 mod queue;
 mod resolver;
 mod socket;
@@ -29,8 +31,10 @@ mod tests;
 mod udp;
 
 pub(crate) use home::{LinkContext, LinkEvent, PeerSettings, WorkerRuntime};
+pub(crate) use link_tests::{LinkTests, test_once};
 pub(crate) use login::PeerLogins;
 pub(crate) use opening::PeerTls;
+pub(crate) use probe::{Presence, Tested};
 pub(crate) use queue::Queued;
 pub(crate) use source::Source;
 
@@ -74,6 +78,8 @@ pub(crate) struct Peers {
     /// The last queue statistics of each learner whose link has closed since the previous call of
     /// [`Peers::take_queued`].
     last_queued: Vec<(NodeId, Queued)>,
+    /// The response to a test connection ([`probe`]).
+    pub(crate) presence: Presence,
 }
 
 #[derive(Debug)]
@@ -83,6 +89,8 @@ struct Open {
     frames: Vec<Bytes>,
     /// The peer's id, if it is a learner of this member.
     learner: Option<NodeId>,
+    /// Whether the link was accepted and has delivered nothing yet.
+    may_be_test: bool,
 }
 
 /// The port of a channel.
@@ -110,6 +118,7 @@ impl Peers {
             paced: None,
             last_gone: None,
             last_queued: Vec::new(),
+            presence: Presence::default(),
         }
     }
 
@@ -214,7 +223,7 @@ impl Peers {
         if let Some(dialling) = self.dialling.remove(&link) {
             dialling.abort();
         }
-        if let Some(Open { link, mut frames, learner }) = self.open.remove(&link) {
+        if let Some(Open { link, mut frames, learner, .. }) = self.open.remove(&link) {
             link.send(&mut frames);
             self.remember(&link, learner);
             link.close();
@@ -286,7 +295,11 @@ impl Peers {
                 (was_dialling || open.is_some()).then_some(Input::LinkDown { link, reason })
             }
             LinkEvent::Received { link, bytes } => {
-                self.open.get(&link)?.link.handled(bytes.len());
+                let open = self.open.get_mut(&link)?;
+                open.link.handled(bytes.len());
+                if std::mem::take(&mut open.may_be_test) && bytes == probe::REQUEST[..] {
+                    return Some(self.respond_to_test(link));
+                }
                 Some(Input::Received { link, bytes, wall })
             }
             LinkEvent::ListenFailed { channel, listening, reason } => {
@@ -320,6 +333,13 @@ impl Peers {
         }
     }
 
+    #[cold]
+    fn respond_to_test(&mut self, link: LinkId) -> Input {
+        self.send(link, self.presence.encode());
+        self.close(link);
+        Input::LinkDown { link, reason: "it was a test connection".to_owned() }
+    }
+
     fn up(&mut self, link: Arc<Link>, listening: Option<u64>) -> Option<Input> {
         let (id, channel) = (link.id, link.channel);
         let is_wanted = match listening {
@@ -330,7 +350,8 @@ impl Peers {
             link.close();
             return None;
         }
-        self.open.insert(id, Open { link, frames: Vec::new(), learner: None });
+        let may_be_test = listening.is_some();
+        self.open.insert(id, Open { link, frames: Vec::new(), learner: None, may_be_test });
         Some(Input::LinkUp { link: id, channel })
     }
 

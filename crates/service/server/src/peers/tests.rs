@@ -6,3 +6,4 @@ mod links;
 mod logins;
 mod names;
 mod ports;
+mod probes;

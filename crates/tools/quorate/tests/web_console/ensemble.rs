@@ -24,7 +24,10 @@ fn the_advice_follows_a_leader_change_and_a_lost_quorum() {
             .unwrap()
     };
     let healthy = with_roles(["follower", "follower", "leader"]);
-    assert_eq!(column(&healthy["members"], "mayRestart"), json!([true, true, true]));
+    // The leader may restart once the followers have tested the link between them.
+    console.until("ensemble", json!({}), |overview| {
+        column(&overview["members"], "mayRestart") == json!([true, true, true])
+    });
 
     let first = leader(&healthy);
     ensemble.stop(first);

@@ -47,7 +47,10 @@ const memberOf = ({ id, address }) => `Member ${id} ${address}`;
  */
 export async function showsHealthyMembers(operator, ensemble, version) {
   const { leader } = await ensemble.roles();
-  await operator.sees("status", /^Healthy: 3 of 3 voters.*You can restart any one member now/);
+  // ZooKeeper's followers do not test the link between them.
+  const testsLinks = version.test("Quorate 0");
+  const advice = testsLinks ? "You can restart any one member now" : "Safe to restart now";
+  await operator.sees("status", new RegExp(`^Healthy: 3 of 3 voters.*${advice}`));
   for (const server of ensemble.servers) {
     await operator.seesRow("Members", {
       Member: memberOf(server),
@@ -57,7 +60,7 @@ export async function showsHealthyMembers(operator, ensemble, version) {
       Lag: "0",
       Connections: /^\d+$/,
       Disk: /^\d/,
-      "Restart now?": /^Yes /,
+      "Restart now?": testsLinks || server !== leader ? /^Yes / : /^Unknown /,
     });
   }
 }

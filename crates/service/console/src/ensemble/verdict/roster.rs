@@ -1,7 +1,7 @@
 //! Matches the polled addresses with the ensemble's configuration, and finds the voters in sync.
 
 use crate::api::ensemble::Role;
-use crate::ensemble::{Polled, State};
+use crate::ensemble::{Polled, Report, State};
 use sorted::{SortedSet, StableSort};
 use wire::quorum::{Membership, Rules};
 
@@ -16,9 +16,20 @@ pub(super) struct Roster {
     pub(super) unlisted: Vec<i64>,
     /// The voters that count toward a quorum now.
     pub(super) in_sync: SortedSet<i64>,
+    /// The same, and the followers that are voters only in other members' configurations.
+    pub(super) caught_up: SortedSet<i64>,
+    /// The members that have responded, or that the leader reports as in sync.
+    pub(super) running: SortedSet<i64>,
     pub(super) has_leader: bool,
+    /// The leader, if it has responded.
+    pub(super) leader: Option<i64>,
+    pub(super) engine: String,
     membership: Option<Membership>,
-    write_quorum: Option<usize>,
+    /// The configurations of voters in sync that differ from `membership`. Each member applies its
+    /// own in an election.
+    rivals: Vec<Membership>,
+    /// The values of `quorate.paxos.writeQuorum` that the members report.
+    write_quorums: Vec<usize>,
 }
 
 impl Roster {
@@ -26,24 +37,10 @@ impl Roster {
         let members = &state.members;
         let leader = members.iter().find(|it| it.role() == Role::Leader).and_then(Polled::fresh);
         let membership = membership(state);
-        let mut ids: Vec<Option<i64>> =
-            members.iter().map(|it| identify(it, membership.as_ref())).collect();
-        let mut is_identified: Vec<bool> = ids.iter().map(Option::is_some).collect();
-        let mut unlisted: Vec<i64> =
-            membership.iter().flat_map(Membership::servers).map(|it| it.id()).collect();
-        unlisted.retain(|id| !ids.contains(&Some(*id)));
+        let Matched { ids, is_identified, mut unlisted } =
+            Matched::of(members, membership.as_ref());
+        let is_guessed = is_identified.contains(&false);
         let is_voter = |id: &i64| membership.as_ref().is_some_and(|it| it.is_voter(*id));
-        let mut anonymous: Vec<usize> = (0..ids.len()).filter(|at| ids[*at].is_none()).collect();
-        anonymous.stable_sort_by_key(|at| members[*at].fresh().is_none());
-        let is_certain = anonymous.len() == 1 && unlisted.len() == 1;
-        let is_guessed = !anonymous.is_empty() && !is_certain;
-        for at in anonymous {
-            let role = members[at].role();
-            let fits =
-                |id: &i64| role == Role::Unreachable || is_voter(id) != (role == Role::Observer);
-            ids[at] = unlisted.iter().position(fits).map(|found| unlisted.remove(found));
-            is_identified[at] = is_certain;
-        }
         let synced = leader.and_then(|leader| leader.status.synced.as_ref());
         let counts = |at: &usize| {
             let is_confirmed = |id| !is_identified[*at] || synced.is_none_or(|it| it.contains(&id));
@@ -58,20 +55,35 @@ impl Roster {
             unlisted.clear(); // these ids may belong to polled addresses
         }
         in_sync.extend(unlisted.iter().filter(|id| synced.is_some_and(|it| it.contains(id))));
+        let caught_up = in_sync.clone();
         in_sync.retain(is_voter);
+        let reports = || ids.iter().zip(members).filter_map(|(id, it)| Some(((*id)?, it.fresh()?)));
+        let running = reports().map(|(id, _)| id).chain(caught_up.iter().copied()).collect();
+        let leader = reports().find(|(_, it)| it.role() == Role::Leader).map(|(id, _)| id);
+        let engine = reports().find_map(|(_, it)| it.status.engine.clone());
+        let rivals = reports()
+            .filter(|(id, _)| in_sync.contains(id))
+            .filter_map(|(_, it)| parse(it.status.membership.as_deref()?))
+            .filter(|it| membership.as_ref().is_some_and(|known| !it.voters().eq(known.voters())))
+            .collect();
         let serves =
             |it: &Polled| matches!(it.role(), Role::Leader | Role::Follower | Role::Observer);
-        let write_quorum = members.iter().filter_map(|it| it.fresh()?.status.write_quorum).max();
+        let write_quorums = members.iter().filter_map(|it| it.fresh()?.status.write_quorum);
         Roster {
             ids,
             is_identified,
             unlisted,
             in_sync,
+            caught_up,
+            running,
+            leader,
+            engine: engine.unwrap_or_else(|| "zab".to_owned()),
+            rivals,
             has_leader: members.iter().any(serves),
             // Guessed ids are not good enough with groups and weights, where it matters which voter
             // is which.
             membership: membership.filter(|it| !(is_guessed && it.has_groups())),
-            write_quorum: write_quorum.map(usize::from),
+            write_quorums: write_quorums.map(usize::from).collect(),
         }
     }
 
@@ -87,19 +99,80 @@ impl Roster {
     /// Whether these voters can both elect a leader and commit.
     pub(super) fn is_quorum(&self, voters: &SortedSet<i64>) -> Option<bool> {
         let membership = self.membership.as_ref()?;
-        Some(match self.write_quorum {
-            Some(writers) => {
-                voters.len() >= writers.max((self.voters() + 1).saturating_sub(writers))
+        let is_quorum = |membership: &Membership| {
+            if self.write_quorums.is_empty() {
+                return membership.is_quorum(voters.iter().copied());
             }
-            None => membership.is_quorum(voters.iter().copied()),
-        })
+            let all = membership.voters().count();
+            let count = voters.iter().filter(|id| membership.is_voter(**id)).count();
+            self.write_quorums.iter().all(|writers| count >= *writers && count + writers > all)
+        };
+        Some(is_quorum(membership) && self.rivals.iter().all(is_quorum))
     }
+
+    /// Why a majority of the voters may not be a quorum.
+    pub(super) fn special_rule(&self) -> Option<String> {
+        if let Some(rival) = self.rivals.first() {
+            return Some(format!("Some members count the voters {}", super::list(rival.voters())));
+        }
+        if let Some(writers) = self.write_quorums.first() {
+            let electors = (self.voters() + 1).saturating_sub(*writers);
+            return Some(format!("A write needs {writers}, and an election needs {electors}"));
+        }
+        self.membership.as_ref()?.has_groups().then(|| "Groups and weights apply".to_owned())
+    }
+
+    /// The ids of all voters and observers, in ascending order.
+    pub(super) fn members(&self) -> Vec<i64> {
+        self.membership.iter().flat_map(Membership::servers).map(|it| it.id()).collect()
+    }
+
+    pub(super) fn are_ids_certain(&self) -> bool {
+        !self.is_identified.contains(&false)
+    }
+
+    /// The response to the last poll of the member that certainly has this id.
+    pub(super) fn report<'a>(&self, state: &'a State, id: i64) -> Option<&'a Report> {
+        let is_it = |at: &usize| self.ids[*at] == Some(id) && self.is_identified[*at];
+        (0..self.ids.len()).filter(is_it).find_map(|at| state.members[at].fresh())
+    }
+}
+
+/// The fields of [`Roster`] with the same names.
+struct Matched {
+    ids: Vec<Option<i64>>,
+    is_identified: Vec<bool>,
+    unlisted: Vec<i64>,
+}
+
+impl Matched {
+    fn of(members: &[Polled], membership: Option<&Membership>) -> Matched {
+        let mut ids: Vec<Option<i64>> = members.iter().map(|it| identify(it, membership)).collect();
+        let mut is_identified: Vec<bool> = ids.iter().map(Option::is_some).collect();
+        let mut unlisted: Vec<i64> =
+            membership.into_iter().flat_map(Membership::servers).map(|it| it.id()).collect();
+        unlisted.retain(|id| !ids.contains(&Some(*id)));
+        let is_voter = |id: &i64| membership.is_some_and(|it| it.is_voter(*id));
+        let mut anonymous: Vec<usize> = (0..ids.len()).filter(|at| ids[*at].is_none()).collect();
+        anonymous.stable_sort_by_key(|at| members[*at].fresh().is_none());
+        let is_certain = anonymous.len() == 1 && unlisted.len() == 1;
+        for at in anonymous {
+            let role = members[at].role();
+            let fits =
+                |id: &i64| role == Role::Unreachable || is_voter(id) != (role == Role::Observer);
+            ids[at] = unlisted.iter().position(fits).map(|found| unlisted.remove(found));
+            is_identified[at] = is_certain;
+        }
+        Matched { ids, is_identified, unlisted }
+    }
+}
+
+fn parse(text: &str) -> Option<Membership> {
+    Membership::parse(text, &RULES).ok().filter(|it| it.voters().count() > 0)
 }
 
 /// The leader's configuration, or else the newest that any member has reported.
 fn membership(state: &State) -> Option<Membership> {
-    let parse =
-        |text: &str| Membership::parse(text, &RULES).ok().filter(|it| it.voters().count() > 0);
     let reported = state.members.iter().filter_map(|member| {
         let membership = parse(member.last.as_ref()?.1.status.membership.as_deref()?)?;
         Some(((member.role() == Role::Leader, membership.version()), membership))

@@ -1,9 +1,11 @@
 //! Tests the health and restart advice in situations that are hard to arrange with real servers.
 
+mod links;
+
 use crate::ensemble::{Report, State};
 use client_core::Host;
 use expect_test::{Expect, expect};
-use four_letter_words::{Alarm, MemberStatus};
+use four_letter_words::{Alarm, LinkTest, MemberStatus};
 
 fn lines(voters: i64) -> String {
     (1..=voters).map(|id| format!("server.{id}=zk{id}:2888:3888:participant\n")).collect()
@@ -15,8 +17,13 @@ fn member(id: i64, role: &str, voters: i64) -> MemberStatus {
         role: Some(role.to_owned()).filter(|role| !role.is_empty()),
         membership: Some(lines(voters)),
         synced: (role == "leader").then(|| (1..=voters).collect()),
+        links: Some((1..=voters).filter(|to| *to != id).map(passed).collect()),
         ..MemberStatus::default()
     }
+}
+
+fn passed(to: i64) -> LinkTest {
+    LinkTest { to, is_open: true, ..LinkTest::default() }
 }
 
 /// Simulates a poll of `zk1`, `zk2` and so on. A status of `None` means that the member does not
@@ -45,7 +52,7 @@ fn check(state: &State, expected: &Expect) {
 fn an_alarm_degrades_the_ensemble() {
     let alarms = vec![Alarm { name: "memory".to_owned(), message: "delete znodes".to_owned() }];
     let state = polled([Some(MemberStatus { alarms, ..member(1, "leader", 3) })]);
-    check(&state, &expect!["Degraded: 3 of 3 voters are in sync; yes yes yes"]);
+    check(&state, &expect!["Degraded: 3 of 3 voters are in sync; ? yes yes"]);
     let problems = super::overview(&state, 0).problems;
     assert_eq!(problems, ["Member 1 has the alarm memory: delete znodes"]);
 }
@@ -77,7 +84,7 @@ fn no_voter_may_restart_if_the_quorum_needs_it() {
 fn members_that_are_not_polled_count_only_if_the_leader_confirms_them() {
     check(
         &polled([Some(member(1, "leader", 3))]),
-        &expect!["Healthy: 3 of 3 voters are in sync; yes yes yes"],
+        &expect!["Healthy: 3 of 3 voters are in sync; ? yes yes"],
     );
     check(
         &polled([Some(member(1, "follower", 3))]),
@@ -125,7 +132,7 @@ fn zookeepers_without_ids_are_counted_against_the_configuration() {
     let mut state = polled(["leader", "follower", "follower"].map(anonymous));
     check(&state, &expect!["Healthy: 3 members serve; ? ? ?"]);
     state.configuration = Some(lines(3).replace("zk", "other"));
-    check(&state, &expect!["Healthy: 3 of 3 voters are in sync; yes yes yes"]);
+    check(&state, &expect!["Healthy: 3 of 3 voters are in sync; ? yes yes"]);
     state.configuration = Some(lines(5).replace("zk", "other"));
     check(&state, &expect!["Degraded: 3 of 5 voters are in sync; no no no"]);
 }

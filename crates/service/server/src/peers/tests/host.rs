@@ -24,7 +24,7 @@ pub(super) const PATIENCE: Duration = Duration::from_secs(30);
 pub(super) struct Host {
     pub(super) peers: Peers,
     pub(super) inbox: Arc<Inbox>,
-    accepts_plain: bool,
+    pub(super) accepts_plain: bool,
     place: WorkerRuntime,
     news: VecDeque<Input>,
     waits: Runtime,

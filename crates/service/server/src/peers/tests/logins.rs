@@ -26,7 +26,11 @@ fn host(password: Option<&str>, required: bool, names_first: Option<Channel>) ->
     Host::start_as(PeerSettings { logins, ..plain() })
 }
 
-fn logins(password: Option<&str>, required: bool, names_first: Option<Channel>) -> Arc<PeerLogins> {
+pub(super) fn logins(
+    password: Option<&str>,
+    required: bool,
+    names_first: Option<Channel>,
+) -> Arc<PeerLogins> {
     let (service, user) = (sasl::BETWEEN_SERVERS, "member".to_owned());
     let users = [(user.clone(), Password::new("secret"))].into();
     let account = |password| Account { service, user, password: Password::new(password) };

@@ -1,0 +1,97 @@
+//! Polls an ensemble for `quorate ensemble`, until each link has been tested anew.
+
+use super::{EnsembleStatus, Monitor, Polled, Report, Reports, State, now};
+use crate::{Servers, lock};
+use client_core::Host;
+use four_letter_words::printable;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::time::{sleep, timeout};
+use web::http::{Request, StatusCode};
+
+/// The ports at which the members are asked.
+pub enum Ports {
+    /// Four-letter words on the client ports.
+    Client(Box<Servers>),
+    /// `/statusz` on the admin servers.
+    Admin(Vec<Arc<web::Client>>),
+}
+
+impl Ports {
+    /// The state of the ensemble. It contains no link test from before this call.
+    pub async fn status(&self) -> EnsembleStatus {
+        let (monitor, started) = (Monitor::default(), Instant::now());
+        // The tests that the first request starts then pass the age limit in the second, even if
+        // the second request is slower.
+        sleep(INTERVAL).await;
+        loop {
+            let age_max = started.elapsed();
+            let reports = match self {
+                Ports::Client(servers) => monitor.ask(servers).await,
+                Ports::Admin(clients) => ask_admins(clients).await,
+            };
+            if monitor.record(reports, age_max)
+                && let Ports::Client(servers) = self
+                && let Ok(client) = servers.builder.clone().connect().await
+            {
+                monitor.read_configuration(&client).await;
+                let _ = client.close().await; // otherwise the session expires
+            }
+            if lock(&monitor.0).has_all_tests() || age_max > TESTS_TIME_MAX {
+                return EnsembleStatus::of(&lock(&monitor.0), now());
+            }
+            sleep(INTERVAL).await;
+        }
+    }
+}
+
+impl State {
+    fn has_all_tests(&self) -> bool {
+        self.members.iter().filter_map(Polled::fresh).all(|Report { status, .. }| {
+            let lines = status.membership.iter().flat_map(|text| text.lines());
+            let ids = lines.filter_map(|line| line.strip_prefix("server.")?.split_once('='));
+            let mut others = ids.filter_map(|(id, _)| id.parse().ok());
+            status.links.as_ref().is_none_or(|tests| {
+                others.all(|id| Some(id) == status.id || tests.iter().any(|test| test.to == id))
+            })
+        })
+    }
+}
+
+async fn ask_admins(clients: &[Arc<web::Client>]) -> Reports {
+    let tasks = Vec::from_iter(clients.iter().map(|it| tokio::spawn(ask_admin(Arc::clone(it)))));
+    let mut reports = Vec::new();
+    for (client, task) in clients.iter().zip(tasks) {
+        let (name, port) = client.address();
+        let report = task.await.expect("the task neither panics nor is aborted");
+        reports.push((Host { name: name.to_owned(), port }, report));
+    }
+    reports
+}
+
+async fn ask_admin(client: Arc<web::Client>) -> Result<Report, String> {
+    let request = Request::get("/statusz").body(String::new()).expect("the path is valid");
+    let response = timeout(ADMIN_TIME_MAX, client.fetch(request, ADMIN_TIME_MAX)).await;
+    let response = response.map_err(|_| "no response within 3 s")?.map_err(|it| it.to_string())?;
+    match response.status() {
+        StatusCode::OK => {
+            let status = serde_json::from_slice(response.body());
+            let status = status.map_err(|_| "the response to /statusz is malformed")?;
+            Ok(Report { status, is_native: true, ..Report::default() })
+        }
+        StatusCode::UNAUTHORIZED => Err("it needs a valid token in --token-file".to_owned()),
+        StatusCode::NOT_FOUND => Err("it has no /statusz; for ZooKeeper use --server".to_owned()),
+        status => {
+            let text = String::from_utf8_lossy(response.body());
+            Err(format!(
+                "{status}: {}",
+                printable(&String::from_iter(text.trim().chars().take(200)))
+            ))
+        }
+    }
+}
+
+const INTERVAL: Duration = Duration::from_millis(250);
+const ADMIN_TIME_MAX: Duration = Duration::from_secs(3);
+/// Enough for a test that was already running and a new one. Links without a result are unknown.
+const TESTS_TIME_MAX: Duration = Duration::from_secs(15);

@@ -1,0 +1,78 @@
+//! Decides whether the voters that remain after a stop can elect a leader and commit, given the
+//! links between them.
+//!
+//! It is not enough that some voter reaches a quorum, because the election may need another voter:
+//! the one with the longest log. A new leader is therefore expected only from a quorum in which all
+//! voters reach each other. Totem's ring needs such a quorum in any case.
+
+use sorted::SortedSet;
+
+type Ids = SortedSet<i64>;
+
+/// The ensemble without the member that stops.
+pub(super) struct Remaining<'a> {
+    /// The members that are caught up and may vote.
+    pub(super) ready: &'a Ids,
+    /// The leader, if it remains and its engine does not start a new election anyway.
+    pub(super) leader: Option<i64>,
+    /// The running voters, if the engine can elect one that reaches no quorum. ZAB can, because its
+    /// members pass on the best vote that they have received.
+    pub(super) electable: &'a Ids,
+    /// Whether a set of voters can both elect a leader and commit.
+    pub(super) is_quorum: &'a dyn Fn(&Ids) -> bool,
+    /// Whether two members reach each other.
+    pub(super) is_up: &'a dyn Fn(i64, i64) -> bool,
+    /// Whether two members may reach each other.
+    pub(super) may_be_up: &'a dyn Fn(i64, i64) -> bool,
+}
+
+impl Remaining<'_> {
+    pub(super) fn can_commit(&self) -> bool {
+        if let Some(leader) = self.leader {
+            return self.reaches_quorum(leader);
+        }
+        let misled = self.misled();
+        self.has_connected_quorum(filtered(self.ready, |id| !misled.contains(&id)))
+    }
+
+    fn reaches_quorum(&self, leader: i64) -> bool {
+        let mut reached = self.neighbours(leader, self.ready);
+        reached.insert(leader);
+        (self.is_quorum)(&reached)
+    }
+
+    /// The voters that may keep electing a voter that cannot lead them.
+    fn misled(&self) -> Ids {
+        let mut misled = filtered(self.electable, |id| !self.reaches_quorum(id));
+        loop {
+            let receives_vote = |id| misled.iter().any(|it| *it == id || (self.may_be_up)(*it, id));
+            let more = filtered(self.electable, receives_vote);
+            if more.len() == misled.len() {
+                return misled;
+            }
+            misled = more;
+        }
+    }
+
+    /// Whether `voters` contains a quorum whose members all reach each other.
+    fn has_connected_quorum(&self, mut voters: Ids) -> bool {
+        while (self.is_quorum)(&voters) {
+            let is_cut_off = |id: &i64| self.neighbours(*id, &voters).len() < voters.len();
+            let Some(id) = voters.iter().copied().find(is_cut_off) else { return true };
+            // Such a quorum either lacks this voter, or lacks all that it cannot reach.
+            if self.has_connected_quorum(self.neighbours(id, &voters)) {
+                return true;
+            }
+            voters.remove(&id);
+        }
+        false
+    }
+
+    fn neighbours(&self, id: i64, among: &Ids) -> Ids {
+        filtered(among, |other| other == id || (self.is_up)(id, other))
+    }
+}
+
+pub(super) fn filtered(ids: &Ids, keep: impl Fn(i64) -> bool) -> Ids {
+    ids.iter().copied().filter(|id| keep(*id)).collect()
+}

@@ -1,0 +1,117 @@
+//! Combines the members' link tests into the state of each link.
+
+use super::roster::Roster;
+use crate::ensemble::{Report, State};
+use serde::Serialize;
+use sorted::SortedMap;
+
+/// The link between two members.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Link {
+    /// The ids of the members, the smaller one first.
+    pub between: [i64; 2],
+    /// Whether the members can connect to each other.
+    pub state: LinkState,
+    /// Why the link is down or unknown, or why the evidence that it is up is incomplete.
+    pub detail: Option<String>,
+}
+
+/// Whether two members can connect to each other.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum LinkState {
+    /// There is evidence that they can, and none that they cannot.
+    Up,
+    /// A test has failed in at least one direction.
+    Down,
+    /// There is no evidence.
+    Unknown,
+}
+
+/// The links between all members of the configuration.
+pub(super) struct Links(SortedMap<[i64; 2], Link>);
+
+/// What is known about connections from one member to another.
+enum Direction {
+    Works,
+    Fails(String),
+    /// The member tests its links, but has no recent result.
+    Pending,
+    Untested(String),
+}
+
+impl Links {
+    pub(super) fn of(state: &State, roster: &Roster) -> Links {
+        let (ids, mut links) = (roster.members(), SortedMap::new());
+        for (at, a) in ids.iter().enumerate() {
+            for b in &ids[at + 1..] {
+                links.insert([*a, *b], link(state, roster, [*a, *b]));
+            }
+        }
+        Links(links)
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = &Link> {
+        self.0.values()
+    }
+
+    pub(super) fn state(&self, a: i64, b: i64) -> LinkState {
+        self.0.get(&[a.min(b), a.max(b)]).map_or(LinkState::Unknown, |link| link.state)
+    }
+}
+
+impl Link {
+    /// A sentence about a link that is not up, without a full stop.
+    pub(super) fn describe(&self) -> String {
+        let ([a, b], detail) = (self.between, self.detail.as_deref().unwrap_or_default());
+        let state = if self.state == LinkState::Down { "down" } else { "unknown" };
+        format!("The link between {a} and {b} is {state}: {detail}")
+    }
+}
+
+fn link(state: &State, roster: &Roster, between @ [a, b]: [i64; 2]) -> Link {
+    use Direction::{Fails, Pending, Untested, Works};
+    let follows = roster.leader.is_some_and(|leader| between.contains(&leader))
+        && between.iter().all(|id| roster.caught_up.contains(id));
+    let (state, detail) = match (direction(state, roster, a, b), direction(state, roster, b, a)) {
+        (Fails(one), Fails(other)) => (LinkState::Down, format!("{one}; {other}")),
+        (Fails(why), _) | (_, Fails(why)) => (LinkState::Down, why),
+        (Works, Works) => return Link { between, state: LinkState::Up, detail: None },
+        (Works, Untested(why)) | (Untested(why), Works) => {
+            (LinkState::Up, format!("tested in one direction only, because {why}"))
+        }
+        _ if follows => (LinkState::Up, "not tested, but one follows the other".to_owned()),
+        (Pending, _) | (_, Pending) => (LinkState::Unknown, "its test is in progress".to_owned()),
+        (Untested(one), Untested(other)) => (LinkState::Unknown, format!("{one}, and {other}")),
+    };
+    Link { between, state, detail: Some(detail) }
+}
+
+fn direction(state: &State, roster: &Roster, from: i64, to: i64) -> Direction {
+    let Some(report) = roster.report(state, from) else {
+        return Direction::Untested(format!("member {from} has not reported its links"));
+    };
+    let Some(tests) = &report.status.links else {
+        return Direction::Untested(format!("member {from} {}", why_untested(report)));
+    };
+    let Some(test) = tests.iter().find(|test| test.to == to) else { return Direction::Pending };
+    let Some(error) = &test.error else { return Direction::Works };
+    // Only a member that does not know the test may close the connection. Otherwise a proxy did.
+    match roster.report(state, to).map(|target| target.status.links.is_some()) {
+        Some(false) if test.is_open => Direction::Works,
+        None if test.is_open => {
+            Direction::Untested(format!("member {to} ignores test connections"))
+        }
+        Some(_) | None => Direction::Fails(format!("{from} cannot reach {to} ({error})")),
+    }
+}
+
+fn why_untested(report: &Report) -> &'static str {
+    if report.refused.contains(&"qsts") {
+        "does not allow qsts"
+    } else if report.is_quorate() {
+        "runs an earlier release"
+    } else {
+        "runs ZooKeeper"
+    }
+}

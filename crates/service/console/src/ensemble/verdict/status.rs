@@ -1,0 +1,103 @@
+//! The verdict in the form that `quorate ensemble` prints.
+
+use super::{Link, Verdict};
+use crate::api::ensemble::{Health, Member, Role};
+use crate::ensemble::State;
+use serde::Serialize;
+use sorted::StableSort;
+
+/// The state of an ensemble. This is the output of `quorate ensemble status --json`.
+#[derive(Clone, Debug, Serialize)]
+pub struct EnsembleStatus {
+    /// `healthy`, `degraded`, `down` or `unknown`.
+    pub health: &'static str,
+    /// One line, such as "Healthy: 3 of 3 voters are in sync".
+    pub summary: String,
+    /// The voters in force; empty if they are unknown.
+    pub voters: Vec<i64>,
+    /// The members, ordered by id.
+    pub members: Vec<MemberState>,
+    /// The link between each pair of members.
+    pub links: Vec<Link>,
+    /// Everything that needs attention.
+    pub problems: Vec<String>,
+    /// Advice on settings that would give more data.
+    pub hints: Vec<String>,
+}
+
+/// The state of one member. A value is `None` if it is unknown.
+#[derive(Clone, Debug, Serialize)]
+pub struct MemberState {
+    /// Its `myid`.
+    pub id: Option<i64>,
+    /// The address at which it was asked.
+    pub address: Option<String>,
+    /// `leader`, `follower`, `observer`, `standalone`, `read_only`, `not_serving`, `unreachable` or
+    /// `not_polled`.
+    pub state: &'static str,
+    /// Why it does not serve or vote, or cannot be reached.
+    pub detail: Option<String>,
+    /// Whether it is a voter that counts toward a quorum now.
+    pub in_sync: bool,
+    /// The product and its version.
+    pub version: Option<String>,
+    /// The engine.
+    pub engine: Option<String>,
+    /// The last transaction that it has applied.
+    pub zxid: Option<String>,
+    /// Whether the ensemble keeps committing without it.
+    pub can_stop: Option<bool>,
+    /// The reason for `can_stop`.
+    pub reason: String,
+}
+
+impl EnsembleStatus {
+    pub(in crate::ensemble) fn of(state: &State, now: u64) -> EnsembleStatus {
+        let verdict = Verdict::of(state);
+        let (overview, roster) = (verdict.overview(state, now), &verdict.roster);
+        let member = |member: Member| {
+            let id = member.id.and_then(|id| id.parse().ok());
+            MemberState {
+                id,
+                address: member.address,
+                state: name(member.role),
+                detail: member.detail,
+                in_sync: id.is_some_and(|id| roster.in_sync.contains(&id)),
+                version: member.version,
+                engine: member.engine,
+                zxid: member.zxid,
+                can_stop: member.may_restart,
+                reason: member.restart_advice,
+            }
+        };
+        let mut members = Vec::from_iter(overview.members.into_iter().map(member));
+        members.stable_sort_by_key(|member| member.id.unwrap_or(i64::MAX));
+        EnsembleStatus {
+            health: match overview.health {
+                Health::Healthy => "healthy",
+                Health::Degraded => "degraded",
+                Health::Down => "down",
+                Health::Unknown => "unknown",
+            },
+            summary: overview.summary,
+            voters: roster.members().into_iter().filter(|id| roster.is_voter(*id)).collect(),
+            members,
+            links: verdict.links.all().cloned().collect(),
+            problems: overview.problems,
+            hints: overview.hints,
+        }
+    }
+}
+
+fn name(role: Role) -> &'static str {
+    match role {
+        Role::Leader => "leader",
+        Role::Follower => "follower",
+        Role::Observer => "observer",
+        Role::Standalone => "standalone",
+        Role::ReadOnly => "read_only",
+        Role::NotServing => "not_serving",
+        Role::Unreachable => "unreachable",
+        Role::NotPolled => "not_polled",
+    }
+}

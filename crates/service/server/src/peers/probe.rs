@@ -1,0 +1,150 @@
+//! Test connections to another member's ports, for `qsts` and `quorate recover`.
+//!
+//! An open connection proves nothing, because the connections between followers are idle and
+//! outlast a partition. A test therefore opens a new one in the same way as the engine, with TLS and
+//! authentication. It sends [`REQUEST`], and the other member's driver responds with a [`Presence`].
+//! Its engine sees only a connection that closes without data.
+
+use super::dial;
+use super::home::LinkContext;
+use super::login::Line;
+use super::opening::Fresh;
+use broadcast::{Addresses, EngineKind};
+use bytes::Bytes;
+use std::io::{self, ErrorKind};
+use std::net::SocketAddr;
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use wire::quorum::Server;
+
+/// A member's response to a test.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Presence {
+    pub(crate) id: i64,
+    /// Whether the member is part of a quorum.
+    pub(crate) serves: bool,
+    /// Whether the member knows of any committed transaction.
+    pub(crate) has_data: bool,
+}
+
+/// The result of a test.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Tested {
+    Responded(Presence),
+    /// The port accepted the connection and closed it, as ZooKeeper and earlier releases do.
+    Closed,
+    Failed(String),
+}
+
+/// The member to test.
+#[derive(Clone, Debug)]
+pub(crate) struct Target {
+    server: Server,
+    engine: EngineKind,
+    /// Whether the member is known to lead, and so to listen on its quorum port.
+    leads: bool,
+}
+
+impl Presence {
+    pub(super) fn encode(self) -> Bytes {
+        let flags = u8::from(self.serves) | u8::from(self.has_data) << 1;
+        [&REQUEST[..], &self.id.to_be_bytes(), &[flags]].concat().into()
+    }
+
+    fn decode(bytes: &[u8]) -> Option<Presence> {
+        let (id, rest) = bytes.strip_prefix(REQUEST)?.split_first_chunk()?;
+        let flags = rest.first()?;
+        let id = i64::from_be_bytes(*id);
+        Some(Presence { id, serves: flags & 1 != 0, has_data: flags & 2 != 0 })
+    }
+}
+
+impl Target {
+    pub(crate) fn new(server: &Server, engine: EngineKind, leader: Option<i64>) -> Target {
+        Target { server: server.clone(), engine, leads: leader == Some(server.id()) }
+    }
+
+    pub(super) async fn test(&self, home: &LinkContext) -> Tested {
+        let is_zab = self.engine == EngineKind::Zab;
+        let all = self.server.addresses().iter();
+        let ports = all.map(|it| if is_zab { it.election() } else { it.quorum() }.to_string());
+        let ports: Addresses = ports.collect();
+        let test = async {
+            let (remote, tested) = ask(home, &ports).await?;
+            if let Tested::Responded(Presence { id, .. }) = tested
+                && id != self.server.id()
+            {
+                return Err(format!("{remote} belongs to member {id}"));
+            }
+            Ok((remote, tested))
+        };
+        match timeout(TIME_MAX, test).await.unwrap_or_else(|_| Err(silent(&ports.join(", ")))) {
+            Ok((remote, tested)) if is_zab && !self.leads => {
+                self.reach_quorum_port(remote).await.map_or_else(Tested::Failed, |()| tested)
+            }
+            Ok((_, tested)) => tested,
+            Err(reason) => Tested::Failed(reason),
+        }
+    }
+
+    /// A ZAB member opens its quorum port only when it has been elected. Until then, a refused
+    /// connection shows that packets reach the port.
+    async fn reach_quorum_port(&self, election: SocketAddr) -> Result<(), String> {
+        let mut all = self.server.addresses().iter();
+        let Some(address) = all.find(|it| it.election_port == election.port()) else {
+            return Ok(());
+        };
+        let mut port = election;
+        port.set_port(address.quorum_port);
+        match timeout(TIME_MAX, TcpStream::connect(port)).await {
+            Ok(Err(error)) if error.kind() != ErrorKind::ConnectionRefused => {
+                Err(format!("{port}: {error}"))
+            }
+            Ok(_) => Ok(()),
+            Err(_) => Err(silent(&port.to_string())),
+        }
+    }
+}
+
+/// Returns the address that accepted the connection, and the response.
+async fn ask(home: &LinkContext, ports: &Addresses) -> Result<(SocketAddr, Tested), String> {
+    // ZAB's election port has the same channel number as the only port of the other engines.
+    let (mut fresh, remote, logs_in) = dial::connect(home, zab::ELECTION, ports).await?;
+    match exchange(home, &mut fresh, logs_in).await {
+        Ok(Some(presence)) => Ok((remote, Tested::Responded(presence))),
+        Err(error) if !CLOSED.contains(&error.kind()) => Err(format!("{remote}: {error}")),
+        Ok(None) | Err(_) => Ok((remote, Tested::Closed)),
+    }
+}
+
+async fn exchange(
+    home: &LinkContext,
+    Fresh { stream, unread }: &mut Fresh,
+    logs_in: Option<Vec<String>>,
+) -> io::Result<Option<Presence>> {
+    stream.write(REQUEST).await?;
+    if let (Some(logins), Some(hosts)) = (&home.settings.logins, logs_in) {
+        logins.log_in(stream, unread, &hosts).await?;
+    }
+    while unread.len() < RESPONSE_BYTES && stream.read(unread).await? {}
+    Ok(Presence::decode(unread))
+}
+
+fn silent(address: &str) -> String {
+    format!("no response from {address} within {} s", TIME_MAX.as_secs())
+}
+
+/// No engine begins a connection with these bytes. ZAB reads them as an unknown protocol version,
+/// and the other engines as an oversized frame, so an earlier release closes the connection.
+pub(super) const REQUEST: &[u8; 8] = b"\xffQUORATE";
+const RESPONSE_BYTES: usize = REQUEST.len() + 9;
+/// The timeout for each port. It leaves time to retransmit a lost SYN.
+const TIME_MAX: Duration = Duration::from_secs(3);
+/// The errors that mean that the other side has closed the connection.
+const CLOSED: [ErrorKind; 4] = [
+    ErrorKind::ConnectionReset,
+    ErrorKind::ConnectionAborted,
+    ErrorKind::BrokenPipe,
+    ErrorKind::UnexpectedEof,
+];

@@ -1,0 +1,96 @@
+//! The survivors that `quorate recover` refuses.
+
+use crate::on_each_engine;
+use anyhow::{Context, Result, ensure};
+use e2e::ensemble::Ensemble;
+use e2e::operator::wait_until;
+use e2e::play::Client;
+use e2e::servers::{Kind, ours};
+use e2e::{faults, load};
+use std::process::Stdio;
+use std::thread;
+
+on_each_engine!(a_running_quorum_prevents_a_recovery, a_deposed_leader_is_refused);
+
+/// Runs `quorate recover`. Returns its exit code and output.
+fn recover(ensemble: &Ensemble, n: usize, flags: &[&str]) -> Result<(Option<i32>, String)> {
+    let mut command = ours("recover")?;
+    let output = command.arg(ensemble.write_file(n)?).args(flags).stdin(Stdio::null()).output()?;
+    Ok((output.status.code(), String::from_utf8([output.stdout, output.stderr].concat())?))
+}
+
+fn started(kind: &Kind) -> Result<Ensemble> {
+    let mut config = faults::config();
+    config.lines.push("standaloneEnabled=false".to_owned());
+    config.lines.extend((*kind != Kind::QUORATE).then(|| format!("engine={kind}")));
+    let mut ensemble = Ensemble::new(&vec![kind.clone(); 3], config)?;
+    ensemble.start_all()?;
+    write(&ensemble, 0, "/a")?;
+    Ok(ensemble)
+}
+
+fn write(ensemble: &Ensemble, n: usize, path: &str) -> Result<()> {
+    wait_until("a write is acknowledged", || {
+        Ok(ensemble.create(n, path).is_ok() || ensemble.paths(n)?.iter().any(|it| it == path))
+    })
+}
+
+#[test]
+fn a_running_quorum_prevents_a_recovery_over_zab() -> Result<()> {
+    a_running_quorum_prevents_a_recovery(&Kind::QUORATE)
+}
+
+fn a_running_quorum_prevents_a_recovery(kind: &Kind) -> Result<()> {
+    let mut ensemble = started(kind)?;
+    ensemble.all_have(&["/a"])?;
+    ensemble.stop(0)?;
+    write(&ensemble, 1, "/b")?;
+    for listed in [&[0, 1, 2][..], &[0]] {
+        ensemble.list(0, listed);
+        let (code, text) = recover(&ensemble, 0, &["--yes"])?;
+        ensure!(code == Some(1) && text.contains("nothing was changed: member"), "{text}");
+    }
+    let (code, text) = recover(&ensemble, 0, &["--check"])?;
+    ensure!(code == Some(0) && text.contains("would be refused"), "{text}");
+    ensemble.list(0, &[0, 1, 2]);
+    ensemble.start_all()?;
+    ensemble.all_have(&["/a", "/b"])
+}
+
+#[test]
+fn a_deposed_leader_is_refused_over_zab() -> Result<()> {
+    a_deposed_leader_is_refused(&Kind::QUORATE)
+}
+
+/// The leader logs many writes that no other member gets, and the others then commit a few.
+fn a_deposed_leader_is_refused(kind: &Kind) -> Result<()> {
+    let mut ensemble = started(kind)?;
+    let old = ensemble.wait_for_leader()?;
+    let (new, lost) = ((old + 1) % 3, (old + 2) % 3);
+    let address = ensemble.address(old);
+    let clients = Vec::from_iter((0..20).filter_map(|_| Client::open(address).ok()));
+    [new, lost].into_iter().try_for_each(|n| ensemble.pause(n))?;
+    thread::scope(|scope| {
+        for (n, mut client) in clients.into_iter().enumerate() {
+            scope.spawn(move || load::create(&mut client, &format!("/unacknowledged{n}"), "").ok());
+        }
+    });
+    (0..3).try_for_each(|n| ensemble.kill(n))?;
+    [new, lost].into_iter().try_for_each(|n| ensemble.start(n))?;
+    write(&ensemble, new, "/b")?;
+    [new, lost].into_iter().try_for_each(|n| ensemble.kill(n))?;
+
+    let rank = |n| -> Result<String> {
+        let (_, text) = recover(&ensemble, n, &["--check"])?;
+        Ok(text.lines().find_map(|line| line.strip_prefix("rank=")).context(text.clone())?.into())
+    };
+    let ranks = format!("{},{}", rank(old)?, rank(new)?);
+    println!("{ranks}");
+    let (code, text) = recover(&ensemble, old, &["--yes", "--survivor", &ranks])?;
+    ensure!(code == Some(1) && text.contains(&format!("member {} has newer", new + 1)), "{text}");
+    ensemble.list(new, &[new]);
+    let (code, text) = recover(&ensemble, new, &["--yes", "--survivor", &ranks])?;
+    ensure!(code == Some(0) && text.contains("Its data is older"), "{text}");
+    ensemble.start(new)?;
+    ensemble.all_have(&["/a", "/b"])
+}

@@ -1,0 +1,135 @@
+//! `quorate ensemble`: shows the members and their links, and says whether a member may stop.
+//!
+//! The crate `console` polls the members and decides, so the web console gives the same answers.
+
+mod table;
+mod targets;
+
+use crate::serve::{BAD_CONFIG, fail};
+use clap::{Args, Subcommand};
+use console::EnsembleStatus;
+use four_letter_words::printable;
+use serde_json::json;
+use std::process::ExitCode;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+use targets::{Members, Targets};
+
+/// Show an ensemble's members and the links between them, or check whether a member may stop.
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Arguments {
+    #[command(subcommand)]
+    action: Action,
+}
+
+#[derive(Debug, Subcommand)]
+enum Action {
+    /// Show the voters, each member's state and version, and every link between members
+    #[command(after_help = STATUS_CODES)]
+    Status {
+        /// Print JSON
+        #[arg(long)]
+        json: bool,
+        #[command(flatten)]
+        targets: Targets,
+    },
+    /// Check whether the other voters can elect a leader and commit without this member
+    #[command(after_help = CAN_STOP_CODES)]
+    CanStop {
+        /// The member's id [default: the myid of the server in --config]
+        id: Option<i64>,
+        /// Wait until the member can stop
+        #[arg(long)]
+        wait: bool,
+        /// Give up waiting after this time [default: never]
+        #[arg(long, value_name = "SECONDS", requires = "wait")]
+        timeout: Option<u64>,
+        #[command(flatten)]
+        targets: Targets,
+    },
+}
+
+pub(crate) fn run(arguments: &Arguments) -> ExitCode {
+    let (Action::Status { targets, .. } | Action::CanStop { targets, .. }) = &arguments.action;
+    let members = match targets.open() {
+        Ok(members) => members,
+        Err(error) => return fail(BAD_CONFIG, &error.to_string()),
+    };
+    match arguments.action {
+        Action::Status { json, .. } => {
+            let status = members.status();
+            let text = if json { format!("{:#}\n", json!(status)) } else { table::text(&status) };
+            print!("{text}");
+            ExitCode::from(match status.health {
+                "down" => NO,
+                "unknown" => UNKNOWN,
+                _ => YES,
+            })
+        }
+        Action::CanStop { id, wait, timeout, .. } => {
+            let Some(id) = id.or(members.own_id) else {
+                return fail(BAD_CONFIG, "give the member's id, or its zoo.cfg in --config");
+            };
+            let patience = timeout.map_or(Duration::MAX, Duration::from_secs);
+            ExitCode::from(can_stop(&members, id, if wait { patience } else { Duration::ZERO }))
+        }
+    }
+}
+
+/// Asks until the answer is yes or `patience` has passed, and prints each new answer.
+fn can_stop(members: &Members, id: i64, patience: Duration) -> u8 {
+    let (started, mut last) = (Instant::now(), String::new());
+    loop {
+        let (code, text) = answer(&members.status(), id);
+        if text != last {
+            println!("{text}");
+        }
+        if code == YES || code == BAD_CONFIG || started.elapsed() >= patience {
+            return code;
+        }
+        last = text;
+        sleep(RETRY_INTERVAL);
+    }
+}
+
+/// The exit code, and the explanation.
+fn answer(status: &EnsembleStatus, id: i64) -> (u8, String) {
+    let is_it = |it: &&console::MemberState| it.id == Some(id) || it.state == "standalone";
+    let member = status.members.iter().find(is_it).filter(|_| status.health != "unknown");
+    let is_listed = |link: &console::Link| link.between.contains(&id);
+    let (can_stop, reason) = match member {
+        Some(member) => (member.can_stop, member.reason.clone()),
+        None if status.voters.is_empty() || status.health == "unknown" => {
+            (None, format!("{}.", status.summary))
+        }
+        None if status.links.iter().any(is_listed) => {
+            (None, "Several addresses have not reported their ids.".to_owned())
+        }
+        None => return (BAD_CONFIG, format!("The ensemble has no member {id}.")),
+    };
+    let (code, verdict) = match can_stop {
+        Some(true) => return (YES, format!("Member {id} can stop. {reason}")),
+        Some(false) => (NO, format!("Member {id} must not stop.")),
+        None => (UNKNOWN, format!("It is unknown whether member {id} can stop.")),
+    };
+    let notes = status.problems.iter().chain(&status.hints).filter(|it| !reason.contains(*it));
+    let notes = String::from_iter(notes.map(|note| format!("\n{}", printable(note))));
+    (code, format!("{verdict} {}{notes}", printable(&reason)))
+}
+
+const YES: u8 = 0;
+const NO: u8 = 1;
+const UNKNOWN: u8 = 3;
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+const EXAMPLES: &str = "\
+Examples:
+  quorate ensemble status --server zk1:2181,zk2:2181,zk3:2181
+  quorate ensemble can-stop 2 --wait --config /etc/quorate/zoo.cfg";
+const STATUS_CODES: &str = "\
+Exit codes: 0 the ensemble has a quorum, 1 it has none, 2 bad arguments, 3 unknown";
+const CAN_STOP_CODES: &str = "\
+The answer holds for one member at a time; the command reserves nothing.
+
+Exit codes: 0 the member can stop, 1 it must not, 2 bad arguments or no such member, 3 unknown";

@@ -1,0 +1,109 @@
+//! Finds the ports of all members, from the flags or from one member's `zoo.cfg`.
+
+use crate::sources;
+use clap::Args;
+use config::{Config, Encryption, Speaks};
+use console::{EnsembleStatus, Ports, Servers};
+use quorate_client::Properties;
+use std::error::Error;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use tokio::runtime::{Builder, Runtime};
+use web::ClientFlags;
+use wire::quorum::{Address, Server};
+
+/// The flags that say where the members are.
+#[derive(Debug, Args)]
+pub(super) struct Targets {
+    /// Client ports of all members; needs qsts in 4lw.commands.whitelist [default: 127.0.0.1:2181]
+    #[arg(long, value_name = "HOSTS", group = "members")]
+    server: Option<String>,
+    /// Admin servers of all members, to use instead of the client ports
+    #[arg(long, value_name = "URLS", value_delimiter = ',', group = "members")]
+    admin: Vec<String>,
+    /// A member's zoo.cfg, from which to take the hosts, the ports and the token file [default:
+    /// $ZOO_CONF_DIR/zoo.cfg, if that variable is set]
+    #[arg(long, value_name = "ZOO_CFG", group = "members")]
+    config: Option<PathBuf>,
+    /// ZooKeeper client properties file, for TLS to the client ports
+    #[arg(long, value_name = "FILE", conflicts_with = "admin")]
+    client_configuration: Option<PathBuf>,
+    #[command(flatten)]
+    http: ClientFlags,
+}
+
+/// The members of an ensemble.
+pub(super) struct Members {
+    ports: Ports,
+    runtime: Runtime,
+    /// The id of the member whose `zoo.cfg` was read.
+    pub(super) own_id: Option<i64>,
+}
+
+type Outcome<T> = Result<T, Box<dyn Error>>;
+
+impl Members {
+    pub(super) fn status(&self) -> EnsembleStatus {
+        self.runtime.block_on(self.ports.status())
+    }
+}
+
+impl Targets {
+    pub(super) fn open(&self) -> Outcome<Members> {
+        let usual = || Some(Path::new(&sources::variable("ZOO_CONF_DIR")?).join("zoo.cfg"));
+        let (ports, own_id) = match (&self.server, self.config.clone().or_else(usual)) {
+            _ if !self.admin.is_empty() => (admins(&self.admin, &self.http, None)?, None),
+            (Some(hosts), _) => (self.clients(hosts)?, None),
+            (None, None) => (self.clients("127.0.0.1:2181")?, None),
+            (None, Some(file)) => {
+                let config = sources::config_of(&file)?;
+                (self.of_config(&config)?, config.ensemble.map(|it| it.me.0.cast_signed()))
+            }
+        };
+        let runtime = Builder::new_current_thread().enable_all().build()?;
+        Ok(Members { ports, runtime, own_id })
+    }
+
+    /// Assumes that the other members use the same ports as this one, unless the server lines name
+    /// their client ports.
+    fn of_config(&self, config: &Config) -> Outcome<Ports> {
+        let ensemble = config.ensemble.as_ref().ok_or("this server is not part of an ensemble")?;
+        let servers = ensemble.committed.servers();
+        let host = |server: &Server| server.addresses()[0].host.clone();
+        let is_tls = self.client_configuration.is_some();
+        let has_words = config.words.allow("qsts") && config.listen.speaks != Speaks::Tls;
+        if let Some(admin) = config.web.admin.as_ref().filter(|_| !has_words && !is_tls) {
+            let scheme = if admin.encryption == Encryption::Required { "https://" } else { "" };
+            let url = |server| format!("{scheme}{}", Address::new(&host(server), admin.port));
+            let flags = self.http.clone().or_token_file(config.web.access.token_file.clone());
+            let tls = Some(&config.tls.servers.options);
+            return admins(&Vec::from_iter(servers.map(url)), &flags, tls);
+        }
+        let own = config.tls.listen.as_ref().filter(|_| is_tls).unwrap_or(&config.listen);
+        let address =
+            |server: &Server| match server.secure_client().filter(|_| is_tls).or(server.client()) {
+                Some(client) if !client.is_wildcard() => client.to_string(),
+                client => {
+                    Address::new(&host(server), client.map_or(own.port, |it| it.port)).to_string()
+                }
+            };
+        self.clients(&Vec::from_iter(servers.map(address)).join(","))
+    }
+
+    fn clients(&self, hosts: &str) -> Outcome<Ports> {
+        let properties = self.client_configuration.as_deref().map(Properties::read).transpose()?;
+        let servers = Servers::new(hosts, &properties.unwrap_or_default());
+        Ok(Ports::Client(Box::new(servers.map_err(|error| format!("--server: {error}"))?)))
+    }
+}
+
+fn admins(urls: &[String], flags: &ClientFlags, tls: Option<&tls::Options>) -> Outcome<Ports> {
+    let mut clients: Vec<Arc<web::Client>> = Vec::new();
+    for url in urls {
+        let client = flags.client(url, tls.cloned())?;
+        if clients.iter().all(|known| known.address() != client.address()) {
+            clients.push(Arc::new(client));
+        }
+    }
+    Ok(Ports::Admin(clients))
+}
