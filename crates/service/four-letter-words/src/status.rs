@@ -16,7 +16,8 @@ pub struct MemberStatus {
     pub engine: Option<String>,
     /// The ensemble's identity.
     pub identity: Option<String>,
-    /// The mode that `srvr` shows; `None` without a quorum, unless the server is read-only.
+    /// The mode that `srvr` shows; `None` without a quorum, unless the server is read-only, and
+    /// while the server is stopping.
     pub role: Option<String>,
     /// The phase that the metric `peer_state` shows.
     pub phase: Option<String>,

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 use web::http::{Request, StatusCode};
+use wire::quorum::Membership;
 
 /// The ports at which the members are asked.
 pub enum Ports {
@@ -48,9 +49,9 @@ impl Ports {
 impl State {
     fn has_all_tests(&self) -> bool {
         self.members.iter().filter_map(Polled::fresh).all(|Report { status, .. }| {
-            let lines = status.membership.iter().flat_map(|text| text.lines());
-            let ids = lines.filter_map(|line| line.strip_prefix("server.")?.split_once('='));
-            let mut others = ids.filter_map(|(id, _)| id.parse().ok());
+            let membership = status.membership.as_ref();
+            let membership = membership.and_then(|it| Membership::of_text(it.as_bytes(), true));
+            let mut others = membership.iter().flat_map(Membership::servers).map(|it| it.id());
             status.links.as_ref().is_none_or(|tests| {
                 others.all(|id| Some(id) == status.id || tests.iter().any(|test| test.to == id))
             })

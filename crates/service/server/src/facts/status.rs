@@ -17,7 +17,7 @@ impl Facts {
         let is_shared = dirs[0] == dirs[1];
         let ephemerals = self.service.hub.tree().ephemerals_count();
         let watches = lock(&self.service.hub.watches).count();
-        self.with_ensemble(MemberStatus {
+        let status = self.with_ensemble(MemberStatus {
             version: server.version,
             role: self.mode.map(|mode| mode.name().to_owned()),
             zxid: server.zxid.to_string(),
@@ -33,7 +33,12 @@ impl Facts {
             certificate_expiry: self.certificate_expiries().into_iter().flatten().min(),
             alarms: self.service.published.alarms.raised(),
             ..MemberStatus::default()
-        })
+        });
+        // The admin server responds until the process exits, but a quorum must not rely on it.
+        match self.service.is_stopping() {
+            true => MemberStatus { role: None, cause: Some("is stopping".to_owned()), ..status },
+            false => status,
+        }
     }
 
     fn with_ensemble(&self, own: MemberStatus) -> MemberStatus {
@@ -95,3 +100,19 @@ impl Facts {
 /// The maximum number of watches listed for one session. It is limited because writes are blocked
 /// while the watches are copied.
 const WATCHES_MAX: usize = 1_001;
+
+#[cfg(test)]
+mod tests {
+    use super::Facts;
+    use crate::{server, threads};
+    use std::sync::atomic::Ordering;
+
+    #[test]
+    fn a_server_that_is_stopping_reports_no_role() {
+        let runtime = threads::runtime().unwrap();
+        let service = server::assemble_for_tests(std::slice::from_ref(&runtime));
+        assert!(Facts::of(&service).own_status().role.is_some());
+        service.stopping.store(true, Ordering::Relaxed);
+        assert_eq!(Facts::of(&service).own_status().role, None);
+    }
+}

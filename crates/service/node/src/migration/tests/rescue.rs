@@ -1,6 +1,6 @@
 //! Starts a new ensemble from one member's data, including on disks that fail partway through.
 
-use super::{LAST, contents, migration, over_paxos, over_raft, tree_and_tail, zab_disk};
+use super::{LAST, contents, migration, over_paxos, over_raft, tree_and_tail, write_on, zab_disk};
 use crate::migration::{EngineKind, MigrateError};
 use base::{Rng, WallTime};
 use storage::simulated::{MetadataMode, Operation, SimulatedDisk};
@@ -52,4 +52,14 @@ fn an_interrupted_recovery_loses_nothing_and_can_be_finished() {
     survives(zab_disk, EngineKind::Zab);
     survives(over_raft, EngineKind::Raft);
     survives(over_paxos, EngineKind::Paxos);
+}
+
+#[test]
+fn a_promise_does_not_raise_the_rank_of_a_paxos_survivor() {
+    let rank = |disk| migration(1).survivor(disk, EngineKind::Paxos).unwrap().rank().to_string();
+    let (voted, promised) = (over_paxos(MetadataMode::Ordered), zab_disk(MetadataMode::Ordered));
+    migration(1).run(&promised, EngineKind::Paxos, None).unwrap();
+    write_on(&promised, (EngineKind::Paxos, paxos::ROUND), &[]);
+    assert_eq!(rank(&voted), "1:paxos:5.2:0x200000005");
+    assert_eq!(rank(&promised), "1:paxos:0:0x200000004");
 }
