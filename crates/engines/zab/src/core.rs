@@ -3,11 +3,13 @@
 use crate::config::{ACCEPTED_EPOCH, CURRENT_EPOCH, Config, Durable, Limits};
 use crate::election::{OtherFiles, Settings, Vote};
 use crate::ensemble::Ensemble;
+use crate::founding::Founding;
 use crate::history::History;
 use crate::identity::Identity;
 use crate::learner::is_observer;
 use crate::reconfiguration::Shown;
 use crate::safeguards::Safeguards;
+use crate::state::EnsembleState;
 use base::{Lsn, NodeId, Zxid};
 use broadcast::{Addresses, LinkId, Output, Record};
 use sorted::SortedSet;
@@ -55,6 +57,12 @@ pub(crate) struct Core {
     pub(crate) identity: Option<Identity>,
     /// The identity that this member assigns to an ensemble that has none.
     pub(crate) unused_identity: Identity,
+    /// The state as this member has last persisted it; `None` if the host keeps none.
+    pub(crate) stored_state: Option<EnsembleState>,
+    pub(crate) founding: Founding,
+    /// Whether this member has served since it started. Until then, it does not know whether the
+    /// entries that it applied at startup are committed.
+    pub(crate) has_served: bool,
     /// [`Safeguards::with_empty_vote_guard`].
     pub(crate) guards_empty_vote: bool,
     /// Whether this member abstained from its last election because it has no data. If so, its
@@ -81,12 +89,18 @@ pub(crate) struct Core {
 
 impl Core {
     pub(crate) fn recover(config: Config, durable: Durable, safeguards: Safeguards) -> Core {
-        let Safeguards { shown, identity, guards_empty_vote, guards_standalone_data } = safeguards;
+        let Safeguards { shown, identity, state, guards_empty_vote, guards_standalone_data } =
+            safeguards;
+        let stored_state = state.filter(|_| identity.is_some());
+        let EnsembleState { voters, provisional, conflicts } =
+            stored_state.clone().unwrap_or_default();
         let Config { me, committed, last_seen, .. } = config;
         let Config { reconfig, multi_address, listen_on_all, observer_port, limits, .. } = config;
         let Durable { accepted_epoch, current_epoch, last, recent, is_lost, configuration } =
             durable;
         let (entries, bytes) = (limits.recent_entries, limits.recent_bytes);
+        let mut ensemble = Ensemble::new(me, committed, last_seen);
+        ensemble.set_in_force(if reconfig { Vec::new() } else { voters });
         Core {
             me,
             limits,
@@ -94,7 +108,7 @@ impl Core {
             multi_address,
             listen_on_all,
             observer_port,
-            ensemble: Ensemble::new(me, committed, last_seen),
+            ensemble,
             history: History::recover(last, recent, entries, bytes),
             accepted_epoch: accepted_epoch.max(current_epoch),
             current_epoch,
@@ -107,6 +121,9 @@ impl Core {
             shown,
             identity: identity.map(|(stored, _)| stored),
             unused_identity: identity.map_or(Identity(0), |(_, unused)| unused),
+            stored_state,
+            founding: Founding { provisional, conflicts, ..Founding::default() },
+            has_served: false,
             guards_empty_vote,
             has_abstained: false,
             guards_standalone_data,

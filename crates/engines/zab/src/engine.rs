@@ -70,6 +70,17 @@ impl Zab {
         self.become_looking(now, out);
     }
 
+    /// Leaves the current role or election, and begins a new election. A learner that is replacing
+    /// its state finishes that first.
+    fn start_over(&mut self, reason: String, now: Time, out: &mut Vec<Output>) {
+        let ended = match &mut self.role {
+            Role::Looking(_) => return self.become_looking(now, out),
+            Role::Learning(learning) => learning.leave(reason),
+            Role::Leading(_) | Role::Silent => Err(reason),
+        };
+        self.ended(ended, now, out);
+    }
+
     fn become_looking(&mut self, now: Time, out: &mut Vec<Output>) {
         let looking = Looking::begin(&mut self.core, &mut self.mesh, now, out);
         self.role = Role::Looking(Box::new(looking));

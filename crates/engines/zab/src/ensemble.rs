@@ -2,8 +2,10 @@
 //!
 //! During a reconfiguration there are two configurations, the committed one and the next. Every
 //! decision then needs a quorum of both, so that the members of one configuration cannot decide
-//! without those of the other.
+//! without those of the other. The same holds for the lists in force after the configuration file
+//! was edited; see `voters`.
 
+use crate::voters::Voters;
 use base::NodeId;
 use broadcast::Addresses;
 use sorted::SortedSet;
@@ -15,13 +17,18 @@ pub(crate) struct Ensemble {
     pub(crate) me: NodeId,
     pub(crate) committed: Membership,
     next: Option<Membership>,
+    /// The voter lists in force. If there are none, only the configurations count.
+    in_force: Vec<Voters>,
+    /// The lists in force that differ from that of `committed`.
+    earlier: Vec<Voters>,
     /// Whether the oracle allows this member to continue alone; `None` if there is no oracle.
     pub(crate) oracle: Option<bool>,
 }
 
 impl Ensemble {
     pub(crate) fn new(me: NodeId, committed: Membership, next: Option<Membership>) -> Ensemble {
-        let mut ensemble = Ensemble { me, committed, next: None, oracle: None };
+        let (in_force, earlier) = (Vec::new(), Vec::new());
+        let mut ensemble = Ensemble { me, committed, next: None, in_force, earlier, oracle: None };
         if let Some(next) = next {
             ensemble.see(next);
         }
@@ -55,8 +62,35 @@ impl Ensemble {
         self.next.as_ref()
     }
 
-    /// Whether `members` are a quorum of every configuration in effect.
+    /// The voter lists in force.
+    pub(crate) fn in_force(&self) -> &[Voters] {
+        &self.in_force
+    }
+
+    /// The voter lists in force that differ from that of the committed configuration.
+    pub(crate) fn earlier(&self) -> &[Voters] {
+        &self.earlier
+    }
+
+    pub(crate) fn set_in_force(&mut self, lists: Vec<Voters>) {
+        let differs = |list: &&Voters| Voters::of(&self.committed).as_ref() != Some(*list);
+        self.earlier = lists.iter().filter(differs).cloned().collect();
+        self.in_force = lists;
+    }
+
+    /// Whether the member votes in a list in force that differs from the committed configuration.
+    pub(crate) fn is_earlier_voter(&self, node: NodeId) -> bool {
+        self.earlier.iter().any(|list| list.contains(node))
+    }
+
+    /// Whether `members` are a quorum of every configuration in effect and every list in force.
     pub(crate) fn is_quorum(&self, members: &SortedSet<NodeId>) -> bool {
+        self.is_configured_quorum(members)
+            && self.earlier.iter().all(|list| list.is_quorum(members))
+    }
+
+    /// Whether `members` are a quorum of every configuration in effect.
+    pub(crate) fn is_configured_quorum(&self, members: &SortedSet<NodeId>) -> bool {
         let is_quorum = |of: &Membership| of.is_quorum(members.iter().map(|node| sid(*node)));
         is_quorum(&self.committed) && self.next.as_ref().is_none_or(is_quorum)
     }
@@ -104,26 +138,29 @@ impl Ensemble {
         None
     }
 
-    /// Whether the member votes in one of the configurations.
+    /// Whether the member votes in one of the configurations or lists in force.
     pub(crate) fn is_voter(&self, node: NodeId) -> bool {
         let votes = |of: &Membership| of.is_voter(sid(node));
-        votes(&self.committed) || self.next.as_ref().is_some_and(votes)
+        votes(&self.committed)
+            || self.next.as_ref().is_some_and(votes)
+            || self.is_earlier_voter(node)
     }
 
-    /// Whether this member votes in the committed configuration.
+    /// Whether this member votes in the committed configuration or a list in force.
     pub(crate) fn am_voter(&self) -> bool {
-        self.committed.is_voter(sid(self.me))
+        self.committed.is_voter(sid(self.me)) || self.is_earlier_voter(self.me)
     }
 
     /// Whether the member may lead. A member with zero weight may not.
     pub(crate) fn may_lead(&self, node: NodeId) -> bool {
-        self.committed.weight(sid(node)) != 0
+        self.committed.weight(sid(node)) != 0 || self.earlier.iter().any(|list| list.may_lead(node))
     }
 
-    /// The voters of both configurations.
+    /// The voters of both configurations, and of the lists in force.
     pub(crate) fn voters(&self) -> SortedSet<NodeId> {
         let mut voters: SortedSet<NodeId> = self.committed.voters().map(node).collect();
         voters.extend(self.next.iter().flat_map(Membership::voters).map(node));
+        voters.extend(self.earlier.iter().flat_map(Voters::ids));
         voters
     }
 

@@ -55,6 +55,12 @@ impl Core {
         }
     }
 
+    /// Appends this member's report and identity to the data of a packet.
+    pub(crate) fn put_report_and_identity(&self, data: &mut Vec<u8>) {
+        self.put_report(data);
+        self.put_identity(data);
+    }
+
     /// Checks that the sender of a message can belong to this member's ensemble.
     ///
     /// # Errors

@@ -20,6 +20,7 @@ pub(crate) mod synchronize;
 
 use crate::QUORUM;
 use crate::core::{Core, epoch_start, tell};
+use crate::founding::another_history;
 use ::broadcast::{LinkId, Output};
 use base::{Lsn, NodeId, Time, Zxid};
 use bytes::Bytes;
@@ -71,6 +72,10 @@ pub(crate) struct Leading {
     /// Such a voter can never join this leader, so the leader steps down. This field is set only
     /// after the leader is established.
     outdated: Option<(NodeId, i64)>,
+    /// A voter with a history that this leader's new ensemble lacks. The leader steps down.
+    survivor: Option<NodeId>,
+    /// The voters of a provisional ensemble that have joined, as last reported with a ping.
+    announced: Option<SortedSet<NodeId>>,
     /// True once synchronization has taken longer than a tick. From then on, the leader sends a
     /// learner a snapshot even if that discards the learner's log, because the learner is needed
     /// for a quorum.
@@ -120,6 +125,8 @@ impl Leading {
             reads: Reads::default(),
             electors: (electors, now),
             outdated: None,
+            survivor: None,
+            announced: None,
             is_late: false,
         };
         leading.listen(core, out);
@@ -261,6 +268,9 @@ impl Leading {
             if let Err(reason) = self.packet(core, link, &frame, now, out) {
                 self.drop_learner(core, link, reason, out)?;
             }
+        }
+        if let Some(who) = self.survivor {
+            return Err(another_history(who));
         }
         if let Some((who, promised)) = self.outdated {
             let who = who.0;

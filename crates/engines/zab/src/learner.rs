@@ -20,6 +20,8 @@ use crate::core::Core;
 use crate::ensemble::sid;
 use crate::identity::Identity;
 use crate::leader::peers;
+use crate::state::EnsembleState;
+use crate::voters::Voters;
 use crate::{OBSERVERS, QUORUM};
 use base::{Lsn, NodeId, Time, Zxid};
 use broadcast::Inbound;
@@ -60,6 +62,12 @@ pub(crate) struct Learning {
     /// The ensemble identity received with LEADERINFO. The learner does not store the identity
     /// until NEWLEADER arrives, because only one leader per epoch can send NEWLEADER.
     identity: Option<Identity>,
+    /// The leader's state, if LEADERINFO has reported it.
+    state: Option<EnsembleState>,
+    /// The voters that NEWLEADER has named, if the leader itself sent it.
+    voters: Option<Voters>,
+    /// Whether this learner has connected as an observer.
+    observes: bool,
     /// The synchronization method, once the leader has chosen it.
     method: SyncMethod,
     /// Proposals received during synchronization that are not in the log yet.
@@ -129,6 +137,9 @@ impl Learning {
             retry: RETRY_FIRST,
             epoch: 0,
             identity: None,
+            state: None,
+            voters: None,
+            observes: false,
             method: SyncMethod::Diff,
             queue: Queue::default(),
             configuration: None,
@@ -176,6 +187,15 @@ impl Learning {
     /// until the state matches the history again.
     fn is_between_states(&self) -> bool {
         matches!(self.stage, Stage::Storing | Stage::Resetting)
+    }
+
+    /// Ends the learner role, at once or when the service's state has been replaced.
+    pub(crate) fn leave(&mut self, reason: Lost) -> Result<(), Lost> {
+        if !self.is_between_states() {
+            return Err(reason);
+        }
+        self.lost = Some(reason);
+        Ok(())
     }
 
     /// Closes the connection to the leader, and those of observers.
@@ -271,16 +291,12 @@ impl Learning {
         now: Time,
         out: &mut Vec<Output>,
     ) -> Result<(), Lost> {
-        if self.is_between_states() {
-            self.lost = Some(reason);
-            return Ok(());
-        }
         if self.stage == Stage::Dialling && !self.masters.is_empty() {
             self.heard = now;
             return self.call(core, out);
         }
         if self.stage != Stage::Dialling || now.since(self.began) > DIAL_MAX {
-            return Err(reason);
+            return self.leave(reason);
         }
         self.stage = Stage::Pausing(now + self.retry);
         self.retry = (self.retry * 2).min(core.limits.connect_retry);
@@ -291,15 +307,15 @@ impl Learning {
     pub(crate) fn link_up(&mut self, core: &Core, now: Time, out: &mut Vec<Output>) {
         self.stage = Stage::Registered;
         self.heard = now;
-        let kind =
-            if is_observer(core) { PacketKind::ObserverInfo } else { PacketKind::FollowerInfo };
+        self.observes = is_observer(core);
+        let kind = if self.observes { PacketKind::ObserverInfo } else { PacketKind::FollowerInfo };
         let version = core.ensemble.committed.version();
         let info = LearnerInfo::new(sid(core.me), version);
         let mut frame = Vec::new();
         let zxid = crate::core::epoch_start(core.accepted_epoch).0;
         put_packet_with_data(&mut frame, kind, zxid, |data| {
             info.encode(data);
-            core.put_identity(data);
+            core.put_report_and_identity(data);
         });
         // This packet reports the promised epoch, so the promise must be durable before the packet
         // is sent.
@@ -381,10 +397,12 @@ impl Learning {
     }
 }
 
-/// Whether this member is an observer by the committed configuration.
+/// Whether this member is an observer by the committed configuration, and no list in force makes it
+/// a voter.
 pub(crate) fn is_observer(core: &Core) -> bool {
     let server = core.ensemble.committed.server(sid(core.me));
     server.is_some_and(|server| server.role() == PeerType::Observer)
+        && !core.ensemble.is_earlier_voter(core.me)
 }
 
 /// A packet's data as a slice of its frame, without a copy.

@@ -28,6 +28,7 @@ mod core;
 mod election;
 mod engine;
 mod ensemble;
+mod founding;
 mod history;
 mod identity;
 mod leader;
@@ -35,8 +36,11 @@ mod learner;
 mod reconfiguration;
 mod safeguards;
 mod show;
+mod state;
 mod status;
+mod suffix;
 mod view;
+mod voters;
 
 #[cfg(test)]
 mod tests;
@@ -45,6 +49,7 @@ pub use config::{CURRENT_EPOCH, Config, Durable, Limits, ReadLogLimit};
 pub use engine::Zab;
 pub use identity::ENSEMBLE_ID;
 pub use safeguards::Safeguards;
+pub use state::{ENSEMBLE_STATE, EnsembleState};
 pub use status::{Marks, Reconfigurable};
 pub use view::decode;
 

@@ -2,6 +2,7 @@
 
 use crate::identity::Identity;
 use crate::reconfiguration::Shown;
+use crate::state::EnsembleState;
 use wire::quorum::Membership;
 
 /// The safeguards of one member. The default enables none of them.
@@ -10,6 +11,7 @@ pub struct Safeguards {
     pub(crate) shown: Shown,
     /// The stored ensemble identity, and a new identity to use if the ensemble has none.
     pub(crate) identity: Option<(Identity, Identity)>,
+    pub(crate) state: Option<EnsembleState>,
     pub(crate) guards_empty_vote: bool,
     pub(crate) guards_standalone_data: bool,
 }
@@ -33,6 +35,16 @@ impl Safeguards {
     #[must_use]
     pub fn with_identity(mut self, stored: i64, random: u64) -> Safeguards {
         self.identity = Some((Identity(stored), Identity::tentative(random)));
+        self
+    }
+
+    /// Makes the member remember the voters under which it served, and whether its ensemble is
+    /// provisional. Neither an edited file nor an ensemble that empty members have founded can then
+    /// overwrite a history. `stored` is read from the text
+    /// [`ENSEMBLE_STATE`](crate::ENSEMBLE_STATE). It requires [`Safeguards::with_identity`].
+    #[must_use]
+    pub fn with_ensemble_state(mut self, stored: EnsembleState) -> Safeguards {
+        self.state = Some(stored);
         self
     }
 

@@ -72,10 +72,11 @@ impl Zab {
         }
     }
 
-    /// Whether this member takes part in an election.
+    /// Whether this member takes part in an election. It does not while its history conflicts with
+    /// another voter's.
     #[must_use]
     pub fn is_looking(&self) -> bool {
-        matches!(self.role, Role::Looking(_))
+        matches!(self.role, Role::Looking(_)) && !self.core.has_conflict()
     }
 
     /// The zxid up to which this member knows the history to be committed.

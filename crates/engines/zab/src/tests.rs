@@ -9,6 +9,7 @@ mod crashes;
 mod defects;
 mod discovery;
 mod election;
+mod founding;
 #[expect(clippy::wildcard_enum_match_arm, reason = "it looks at a few of many events")]
 mod harness;
 mod identity;
@@ -21,6 +22,7 @@ mod reads;
 mod reconfiguration;
 mod scripts;
 mod synchronization;
+mod voters;
 
 use ::broadcast::LinkId;
 use base::Zxid;
@@ -44,6 +46,26 @@ fn guarded(size: u64) -> Cluster {
     let mut cluster = Cluster::empty(&ensemble_text(size, 0));
     cluster.setup.guarded = true;
     cluster
+}
+
+/// All orders of three members.
+const ORDERS: [[u64; 3]; 6] = [[1, 2, 3], [1, 3, 2], [2, 1, 3], [2, 3, 1], [3, 1, 2], [3, 2, 1]];
+
+/// Guarded members that have "a", and are led by the last of them.
+fn serving(size: u64) -> Cluster {
+    let mut cluster = guarded(size);
+    cluster.start_all();
+    assert_eq!(cluster.elect(), size);
+    cluster.propose(size, &["a"]);
+    cluster
+}
+
+/// Runs for half a minute and asserts that there are never two leaders.
+fn settle_with_one_leader(cluster: &mut Cluster) {
+    for _ in 0..300 {
+        cluster.run(ms(100));
+        assert!(cluster.leaders().len() <= 1, "{:?} lead", cluster.leaders());
+    }
 }
 
 /// An ensemble, led by its last member, whose configuration has been assigned its first version.

@@ -29,6 +29,12 @@ pub enum Notice {
         /// The position at which the digests differ.
         zxid: Zxid,
     },
+    /// Empty members founded this member's ensemble, and a voter that was absent has turned up with
+    /// another history. The member has stopped serving.
+    FoundedWithout {
+        /// That voter.
+        peer: NodeId,
+    },
     /// Another member has a different value for a setting that should be the same on all members.
     SettingDiffers {
         /// The other member.
@@ -66,7 +72,7 @@ impl Notice {
     pub(crate) fn level(&self) -> Level {
         match self {
             Notice::Identified { .. } | Notice::VoteRestored => Level::Info,
-            Notice::Diverged { .. } => Level::Error,
+            Notice::Diverged { .. } | Notice::FoundedWithout { .. } => Level::Error,
             Notice::VoteSuspended { .. }
             | Notice::SettingDiffers { .. }
             | Notice::MembersDiffer { .. }
@@ -86,6 +92,12 @@ impl Notice {
                  it: it then moves its files aside and fetches the ensemble's data. If several \
                  members report this, first read \"A member has diverged\" in docs/operating/ensembles.md"
             }
+            Notice::FoundedWithout { .. } => {
+                "this ensemble was founded without a voter that has other data, so this member does \
+                 not serve. To keep that voter's data, stop the founders, move all files but myid \
+                 out of their data directories, and start them again. To keep the founders' data, \
+                 do that with the voter instead"
+            }
             Notice::SettingDiffers { .. } => "a setting differs between members",
             Notice::MembersDiffer { .. } => "the server lines are not in effect yet",
             Notice::WriteRefused { .. } => "a write exceeds a limit",
@@ -98,6 +110,7 @@ impl Notice {
             Notice::VoteSuspended { reason } => write!(f, " reason={reason:?}"),
             Notice::VoteRestored => Ok(()),
             Notice::Diverged { zxid } => write!(f, " zxid={zxid}"),
+            Notice::FoundedWithout { peer } => write!(f, " peer={}", peer.0),
             Notice::SettingDiffers { peer, name, ours, theirs } => {
                 write!(f, " peer={} setting={name} here={ours:?} there={theirs:?}", peer.0)
             }

@@ -31,6 +31,7 @@ pub use paxos::PaxosConfig;
 pub use raft::RaftConfig;
 use solo::SoloConfig;
 pub use totem::TotemConfig;
+pub use zab::zab_log;
 
 /// The engine of a member, with its configuration.
 #[derive(Clone, Debug)]

@@ -73,6 +73,9 @@ pub struct JournalFiles<D> {
 
 impl<D: Disk> JournalFiles<D> {
     fn keep_text(&self, name: &'static str, text: Option<&str>) -> Result<(), Error> {
+        if name == zab::ENSEMBLE_STATE {
+            return write_text(&self.disk, &self.dirs.snapshots().join(name), text);
+        }
         match &self.texts {
             Some(texts) if name != storage::DIVERGED => texts.keep(name, text),
             Some(_) | None => write_text(&self.disk, &self.dirs.data.join(name), text),

@@ -41,7 +41,7 @@ pub use checkpoint::CheckpointConfig;
 pub use contract::{Input, Output};
 pub use engines::{
     Beginning, EngineConfig, MemberEngine, PaxosConfig, RaftConfig, StartEngine, StoppedLog,
-    TotemConfig, shown, stopped_log,
+    TotemConfig, shown, stopped_log, zab_log,
 };
 pub use journal::{Chore, ChoreDone, JournalFiles, Progress, Recorder, Texts};
 pub use member::{Began, Config, Member, Start};

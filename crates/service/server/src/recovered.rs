@@ -12,7 +12,6 @@ use node::{
     Durable, EngineKind, Input, JournalFiles, RecentLimits, Recorder, RecoverError, RecoveredSlots,
     Start, Texts, UNKNOWN_STATE, recover_member, recover_telling,
 };
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use storage::journal::TornTail;
@@ -84,7 +83,7 @@ pub(crate) fn recover<D: Disk>(disk: &D, settings: &Settings) -> Result<Found<D>
         return Ok(found_slots(ensemble.engine.kind, found, took));
     }
     let (tree, restored, start) = if let Some(recent) = settings.recent() {
-        let log = Log { registers: zab_registers(disk, &dirs)?, ..Log::default() };
+        let log = zab_log(disk, &dirs)?;
         let found = recover_member(disk, &dirs, options, tree, snapshot, recent, told)?;
         let Durable { accepted: accepted_epoch, current: current_epoch, recent, is_lost, .. } =
             found.durable;
@@ -105,15 +104,15 @@ pub(crate) fn recover<D: Disk>(disk: &D, settings: &Settings) -> Result<Found<D>
 
 /// Reads the on-disk state that ZAB's safeguards need. This must happen before recovery changes
 /// that state.
-fn zab_registers<D: Disk>(disk: &D, dirs: &Dirs) -> Result<BTreeMap<String, i64>, storage::Error> {
+fn zab_log<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Log, storage::Error> {
     let identity = storage::read_number(disk, &dirs.snapshots().join(zab::ENSEMBLE_ID))?;
-    let mut registers = BTreeMap::new();
-    registers.insert(zab::ENSEMBLE_ID.to_owned(), identity.unwrap_or(0));
+    let state = storage::read_text(disk, &dirs.snapshots().join(zab::ENSEMBLE_STATE))?;
+    let mut log = node::zab_log(identity, state);
     // An error can be ignored here, because recovery checks the same file and reports it.
     if disk.exists(&dirs.log.join(storage::INITIALIZE)).unwrap_or(false) {
-        registers.insert(storage::INITIALIZE.to_owned(), 1);
+        log.registers.insert(storage::INITIALIZE.to_owned(), 1);
     }
-    Ok(registers)
+    Ok(log)
 }
 
 /// The initial state of an observer that persists nothing.

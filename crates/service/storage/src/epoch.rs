@@ -163,8 +163,11 @@ fn read_or_write<D: Disk>(disk: &D, path: &Path, default: i64) -> Result<i64, Er
     Ok(default)
 }
 
-/// The beginning of a small file as text; `None` if there is no file.
-fn read_text<D: Disk>(disk: &D, path: &Path) -> Result<Option<String>, Error> {
+/// The first 16 KiB of a small file as text; `None` if there is no file.
+///
+/// # Errors
+/// [`Error::Io`].
+pub fn read_text<D: Disk>(disk: &D, path: &Path) -> Result<Option<String>, Error> {
     let file = match disk.open(path) {
         Ok(file) => file,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
@@ -181,8 +184,8 @@ fn temporary(path: &Path) -> PathBuf {
     path.with_file_name(name)
 }
 
-/// The maximum number of bytes read from a number file.
-const TEXT_SIZE_MAX: usize = 256;
+/// The maximum number of bytes read from a small file.
+const TEXT_SIZE_MAX: usize = 16 * 1024;
 /// The name of the file that stores the current epoch: the last epoch whose initial history the
 /// member has adopted.
 pub const CURRENT_EPOCH: &str = "currentEpoch";

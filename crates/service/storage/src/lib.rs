@@ -37,8 +37,8 @@ pub use directories::make_dir;
 pub use disk::{Disk, DiskFile, Entry};
 pub use diverged::{DIVERGED, diverged_text, set_diverged_aside};
 pub use epoch::{
-    CURRENT_EPOCH, Epochs, highest_epoch, load_epochs, read_myid, read_number, write_bytes,
-    write_number, write_text,
+    CURRENT_EPOCH, Epochs, highest_epoch, load_epochs, read_myid, read_number, read_text,
+    write_bytes, write_number, write_text,
 };
 pub use error::{Damage, Error};
 pub use log::{

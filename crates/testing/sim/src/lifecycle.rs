@@ -242,7 +242,7 @@ impl World {
                     current_epoch: current,
                     recent,
                     is_lost,
-                    log: self.zab_registers(member),
+                    log: self.zab_log(member),
                 };
                 (self.journal(member, true), start)
             }
@@ -273,16 +273,17 @@ impl World {
         Ok(())
     }
 
-    /// Returns a `Log` that holds the ensemble id. A ZAB server reads that id from disk, unless the
-    /// server runs in memory only.
-    fn zab_registers(&self, member: usize) -> Log {
-        let (site, mut log) = (&self.sites[member], Log::default());
-        if !self.options.forgets(site.node) {
-            let text = site.disk.inner().contents(&site.dirs.snapshots().join(zab::ENSEMBLE_ID));
-            let identity = text.and_then(|text| String::from_utf8(text).ok()?.parse().ok());
-            log.registers.insert(zab::ENSEMBLE_ID.to_owned(), identity.unwrap_or(0));
+    /// What a ZAB server reads from disk for its safeguards, unless it runs in memory only.
+    fn zab_log(&self, member: usize) -> Log {
+        let site = &self.sites[member];
+        if self.options.forgets(site.node) {
+            return Log::default();
         }
-        log
+        let read = |name| {
+            String::from_utf8(site.disk.inner().contents(&site.dirs.snapshots().join(name))?).ok()
+        };
+        let identity = read(zab::ENSEMBLE_ID).and_then(|text| text.parse().ok());
+        node::zab_log(identity, read(zab::ENSEMBLE_STATE))
     }
 
     fn journal(&self, member: usize, among_others: bool) -> Recorder<PoweredDisk> {

@@ -28,14 +28,9 @@ impl World {
         let (Some(ensemble), Some(files)) = (&self.options.ensemble, &self.files) else {
             return false;
         };
-        let step_max = match ensemble.engine {
-            _ if ensemble.reconfig => return false,
-            // A ZAB member computes quorums from the voters in its own configuration file. During a
-            // partition an edit is therefore safe only if the old and new quorums overlap.
-            Engine::Zab => 1,
-            Engine::Raft(_) | Engine::Paxos(_) | Engine::Totem(_) => 2,
-            Engine::Other(_) => return false,
-        };
+        if ensemble.reconfig || matches!(ensemble.engine, Engine::Other(_)) {
+            return false;
+        }
         let is_ready =
             |member: usize| self.sites[member].serves() && self.has_listed_voters(member);
         let is_whole = self.whole().len() == self.sites.len();
@@ -46,7 +41,7 @@ impl World {
         let (before, Files { mut setup, mut edits }) = (files.setup.clone(), files.clone());
         let grows = !setup.spares.is_empty() && (setup.voters.len() < 3 || self.rng.one_in(2));
         let Setup { voters, spares, .. } = &mut setup;
-        let most = ((voters.len() - 1) / 2).max(usize::from(grows)).min(step_max);
+        let most = ((voters.len() - 1) / 2).max(usize::from(grows)).min(STEP_MAX);
         let (from, to) = if grows { (spares, voters) } else { (voters, spares) };
         for _ in 0..self.rng.between(most.min(1) as u64, most.min(from.len()) as u64) {
             to.push(from.remove(self.rng.below(from.len() as u64) as usize));
@@ -106,3 +101,7 @@ impl World {
         !self.has_old_lines(member) && status.is_some_and(|it| it.configuration.voters().eq(listed))
     }
 }
+
+/// The most voters that one edit adds or removes. With two, quorums of the old and the new voters
+/// need not intersect.
+const STEP_MAX: usize = 2;

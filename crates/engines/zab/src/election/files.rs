@@ -6,18 +6,22 @@
 //! with the new list could elect another. However, every notification carries its sender's list. A
 //! member therefore knows the lists of all connected voters, and applies these rules:
 //!
-//! - It adopts a vote only if the candidate is a voter in all lists.
+//! - It adopts a vote only if the candidate is a voter in all lists, or in a list in force.
 //! - It does not decide an election while the connected members that disagree with its vote form a
 //!   quorum of another list. It also does not decide while a voter with another list has a
 //!   different leader.
 //! - It follows an existing leader if that leader's followers are a quorum of the leader's own
 //!   list.
 //!
+//! These rules help the members to agree, also if some of them store no lists in force. See `voters`
+//! for the rule that holds in a partition.
+//!
 //! Deviation: ZooKeeper ignores the other lists, and can have two leaders.
 
 use super::mesh::Mesh;
 use crate::core::Core;
 use crate::ensemble::{node, sid};
+use crate::state::join;
 use base::NodeId;
 use broadcast::{Difference, Output};
 use sorted::{SortedMap, SortedSet};
@@ -84,7 +88,6 @@ impl Core {
 }
 
 fn difference(ours: &Membership, peer: NodeId, theirs: &Membership) -> Difference {
-    let list =
-        |file: &Membership| file.voters().map(|id| id.to_string()).collect::<Vec<_>>().join(",");
+    let list = |file: &Membership| join(file.voters());
     Difference { peer, name: "voters".to_owned(), ours: list(ours), theirs: list(theirs) }
 }

@@ -145,6 +145,8 @@ impl Looking {
         let (voted, missing) = core.ensemble.voters().into_iter().partition(has_voted);
         let since_ms = millis(now.since(self.began));
         tell(Event::ElectionStalled { round: core.round, since_ms, voted, missing }, out);
+        core.explain_founding(out);
+        core.explain_voters(out);
     }
 
     /// Counts the vote of a voter. Returns the outcome if that decides the election.
@@ -176,7 +178,10 @@ impl Looking {
                 let may_lead = |decided: &Decided| {
                     decided.vote.leader != me || !self.could_split(core, mesh, &decided.supporters)
                 };
-                if let Some(decided) = settled.filter(may_lead) {
+                let may_found = |Decided { vote, supporters }: &Decided| {
+                    core.may_found((vote.epoch, vote.zxid), supporters)
+                };
+                if let Some(decided) = settled.filter(may_lead).filter(may_found) {
                     core.has_abstained = abstains;
                     return Some(decided);
                 }
@@ -319,7 +324,7 @@ impl Looking {
     fn weigh(&mut self, core: &Core, mesh: &Mesh, now: Time) {
         let supporters = supporters(&self.received, &self.own(core));
         let could_split = self.could_split(core, mesh, &supporters);
-        if !core.ensemble.decides(&supporters) || could_split || self.empty.abstains(core) {
+        if !self.suffices(core, &supporters) || could_split || self.empty.abstains(core) {
             self.decide_at = None;
             return;
         }
@@ -336,6 +341,15 @@ impl Looking {
             false => now + core.limits.finalize_wait,
         };
         self.decide_at = Some(self.decide_at.map_or(latest, |at| at.min(latest)));
+    }
+
+    /// Whether these supporters can make the proposed member the leader. If that member has a later
+    /// epoch, the lists in force that this member knows of may be outdated.
+    fn suffices(&self, core: &Core, supporters: &SortedSet<NodeId>) -> bool {
+        let Vote { epoch, zxid, .. } = self.proposal;
+        let is_quorum = core.ensemble.decides(supporters)
+            || (epoch > core.current_epoch && core.ensemble.is_configured_quorum(supporters));
+        is_quorum && self.proposal != Vote::NONE && core.may_found((epoch, zxid), supporters)
     }
 
     /// Whether members with a different configuration file have a leader other than the proposed
@@ -355,11 +369,14 @@ impl Looking {
     }
 }
 
-/// Whether the candidate in this vote may lead. The candidate must be a voter. A vote for this
-/// member counts only if this member can also vote for itself. If it cannot, the vote dates from
-/// before this member lost its disk, and this member would lead with an empty history. Deviation:
-/// ZooKeeper accepts such a vote.
+/// Whether the candidate in this vote may lead. The candidate must be a voter with a known address.
+/// A vote for this member counts only if this member can also vote for itself. If it cannot, the
+/// vote dates from before this member lost its disk, and this member would lead with an empty
+/// history. Deviation: ZooKeeper accepts such a vote.
 fn may_win(core: &Core, vote: &Vote) -> bool {
+    if core.ensemble.hosts(vote.leader).is_none() {
+        return false;
+    }
     core.ensemble.is_voter(vote.leader) && (vote.leader != core.me || Vote::own(core) != Vote::NONE)
 }
 

@@ -10,6 +10,7 @@ use crate::ELECTION;
 use crate::core::{Core, tell};
 use crate::ensemble::{node, sid};
 use crate::identity::Identity;
+use crate::state::Report;
 use base::{Lsn, NodeId, Time};
 use broadcast::Inbound;
 use broadcast::{Addresses, LinkId, Output};
@@ -84,6 +85,8 @@ pub(crate) struct Message {
     pub(crate) identity: Option<Identity>,
     /// The sender's settings as `name=value`; empty if it has sent none.
     pub(crate) settings: Vec<String>,
+    /// What the message shows about the sender's own history, if anything.
+    pub(crate) report: Option<Report>,
 }
 
 impl Link {
@@ -328,8 +331,11 @@ impl Mesh {
                     let configuration = said.config.map(str::to_owned);
                     let (heard, (rest, identity)) =
                         (ReceivedVote::from_wire(&said), Identity::split(&frame));
-                    let settings = Settings::of_suffix(rest).unwrap_or_default();
-                    messages.push(Message { from, heard, configuration, identity, settings });
+                    let (rest, settings) = Settings::of_suffix(rest).unwrap_or((rest, Vec::new()));
+                    let report = heard.report(from, Report::of_suffix(rest, identity));
+                    let message =
+                        Message { from, heard, configuration, identity, settings, report };
+                    messages.push(message);
                 }
                 Ok(None) => return messages,
                 Err(error) => {

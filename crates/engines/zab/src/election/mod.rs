@@ -23,6 +23,6 @@ mod vote;
 
 pub(crate) use files::OtherFiles;
 pub(crate) use looking::{Decided, Looking};
-pub(crate) use mesh::Mesh;
+pub(crate) use mesh::{Mesh, Message};
 pub(crate) use settings::Settings;
 pub(crate) use vote::{ReceivedVote, Vote, notification};

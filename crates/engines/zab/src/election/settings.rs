@@ -1,11 +1,11 @@
 //! Compares the members' settings, which are sent as a suffix of election notifications.
 //!
 //! Settings change only at startup, and a starting member exchanges notifications with all voters.
-//! The suffix consists of `name=value` lines, their total length (four bytes), and a magic number.
-//! In a notification, the suffix precedes the ensemble's identity. ZooKeeper ignores the suffix and
-//! sends none, so the settings of a ZooKeeper server are not compared.
+//! The suffix consists of `name=value` lines, and precedes the ensemble's identity. ZooKeeper
+//! ignores the suffix and sends none, so the settings of a ZooKeeper server are not compared.
 
 use crate::core::Core;
+use crate::suffix;
 use base::NodeId;
 use broadcast::{Difference, Output};
 use sorted::SortedMap;
@@ -20,19 +20,13 @@ pub(crate) struct Settings {
 impl Settings {
     /// Appends the suffix to a message, if the host has given settings.
     pub(crate) fn put(&self, message: &mut Vec<u8>) {
-        let text = self.own.join("\n");
-        if let Ok(length @ 1..) = u32::try_from(text.len()) {
-            message.extend(text.as_bytes());
-            message.extend(length.to_be_bytes());
-            message.extend(MAGIC);
-        }
+        suffix::put(message, MAGIC, &self.own.join("\n"));
     }
 
-    /// The settings at the end of a message; `None` if the sender has appended none.
-    pub(crate) fn of_suffix(data: &[u8]) -> Option<Vec<String>> {
-        let (rest, length) = data.strip_suffix(&MAGIC)?.split_last_chunk()?;
-        let start = rest.len().checked_sub(u32::from_be_bytes(*length).try_into().ok()?)?;
-        Some(std::str::from_utf8(&rest[start..]).ok()?.lines().map(str::to_owned).collect())
+    /// Splits off the settings at the end of a message; `None` if the sender has appended none.
+    pub(crate) fn of_suffix(data: &[u8]) -> Option<(&[u8], Vec<String>)> {
+        let (rest, text) = suffix::split(data, MAGIC)?;
+        Some((rest, text.lines().map(str::to_owned).collect()))
     }
 }
 
@@ -60,7 +54,7 @@ impl Core {
     }
 }
 
-/// Marks the suffix. Its first byte cannot occur in the UTF-8 text that ends a notification.
+/// Marks the suffix.
 const MAGIC: [u8; 4] = *b"\xf5QST";
 
 #[cfg(test)]
@@ -73,7 +67,7 @@ mod tests {
         let mut message = b"a vote".to_vec();
         assert_eq!(Settings::of_suffix(&message), None);
         Settings { own: own.clone(), ..Settings::default() }.put(&mut message);
-        assert_eq!(Settings::of_suffix(&message), Some(own));
+        assert_eq!(Settings::of_suffix(&message), Some((&b"a vote"[..], own)));
         for cut in b"a vote".len() + 1..message.len() {
             assert_eq!(Settings::of_suffix(&message[cut..]), None, "{cut}");
         }

@@ -2,6 +2,7 @@
 
 use crate::core::Core;
 use crate::ensemble::{node, sid};
+use crate::state::Report;
 use base::{NodeId, Zxid};
 use bytes::Bytes;
 use jute::Encode;
@@ -21,9 +22,13 @@ impl Vote {
         Vote { leader: node(i64::MIN), zxid: Zxid(i64::MIN), epoch: i64::MIN };
 
     /// A member's vote for itself. A member has no vote if it is not a voter, if its state is
-    /// unusable, or if it has lost its disk and thus its promises.
+    /// unusable, or if it has lost its disk and thus its promises. Nor has it one if it may not
+    /// found an ensemble, or its history conflicts with another voter's.
     pub(crate) fn own(core: &Core) -> Vote {
         if !core.ensemble.am_voter() || core.wants_snapshot || core.is_lost {
+            return Vote::NONE;
+        }
+        if core.only_joins() || core.has_conflict() {
             return Vote::NONE;
         }
         let (epoch, zxid) = core.standing();
@@ -31,13 +36,20 @@ impl Vote {
     }
 
     /// Whether this vote is better than `other`, comparing by epoch, then last zxid, then id. There
-    /// are two exceptions. This vote never wins if its candidate has zero weight or is missing from
-    /// some voter's configuration file. And this vote wins regardless of the ids if the histories
-    /// are equal and only the other candidate is missing from a file.
+    /// are two exceptions. This vote never wins if its candidate has zero weight, or is missing
+    /// from some voter's configuration file and from the lists in force. And this vote wins
+    /// regardless of the ids if the histories are equal and only the other candidate is missing
+    /// from a file.
     pub(crate) fn beats(&self, other: &Vote, core: &Core) -> bool {
-        let is_listed = |vote: &Vote| core.other_files.all_list(vote.leader);
+        let is_listed = |vote: &Vote| {
+            core.ensemble.committed.is_voter(sid(vote.leader))
+                && core.other_files.all_list(vote.leader)
+        };
+        let is_in_force = core.ensemble.in_force().iter().any(|list| list.contains(self.leader));
         let rank = |vote: &Vote| (vote.epoch, vote.zxid, is_listed(vote), sid(vote.leader));
-        core.ensemble.may_lead(self.leader) && is_listed(self) && rank(self) > rank(other)
+        core.ensemble.may_lead(self.leader)
+            && (is_listed(self) || is_in_force)
+            && rank(self) > rank(other)
     }
 }
 
@@ -71,6 +83,14 @@ impl ReceivedVote {
         self.state == ServerState::Looking
     }
 
+    /// What this vote shows about its sender, given the report that came with it. Without a report,
+    /// only a vote for the sender itself shows its history.
+    pub(crate) fn report(&self, from: NodeId, sent: Option<Report>) -> Option<Report> {
+        let Vote { leader, zxid, epoch } = self.vote;
+        let report = sent.or_else(|| (leader == from).then(|| Report::inferred(epoch, zxid)))?;
+        Some(if self.state == ServerState::Leading { report.of_leader() } else { report })
+    }
+
     /// Whether both votes count for the same leader. Votes of looking members must be equal.
     /// Members that already have a leader may have joined it at different times, so their zxids and
     /// rounds may differ.
@@ -85,7 +105,8 @@ impl ReceivedVote {
     }
 }
 
-/// Encodes a notification with this vote and this member's configuration, settings and identity.
+/// Encodes a notification with this vote and this member's configuration, report, settings and
+/// identity.
 pub(crate) fn notification(core: &Core, vote: &Vote, round: i64, state: ServerState) -> Bytes {
     let text = core.ensemble.committed.to_string();
     let notification = Notification {
@@ -99,6 +120,7 @@ pub(crate) fn notification(core: &Core, vote: &Vote, round: i64, state: ServerSt
     };
     let mut message = Vec::new();
     notification.encode(&mut message);
+    core.put_report(&mut message);
     core.settings.put(&mut message);
     core.put_identity(&mut message);
     let mut frame = Vec::new();

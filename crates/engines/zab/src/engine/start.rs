@@ -5,11 +5,12 @@ use super::{Role, Zab};
 use crate::config::{Config, Durable};
 use crate::core::Core;
 use crate::election::{Looking, Mesh};
+use crate::founding::EMPTY;
 use crate::identity::Identity;
 use crate::reconfiguration::Shown;
 use crate::safeguards::Safeguards;
 use base::Time;
-use broadcast::{Output, Relations, View};
+use broadcast::{Bootstrap, Output, Relations, View};
 use sorted::SortedMap;
 use wire::quorum::Membership;
 
@@ -34,6 +35,9 @@ impl Zab {
     ) -> Zab {
         let mut core = Core::recover(config, durable, safeguards);
         core.align_next(out);
+        core.store_state(out);
+        core.explain_founding(out);
+        core.explain_voters(out);
         let mut mesh = Mesh::default();
         mesh.listen(&core, out);
         out.push(Output::View(View::WithoutQuorum));
@@ -53,13 +57,23 @@ impl Zab {
         }
     }
 
+    /// Sets when this member founds an ensemble if it has no data. Call it before the first input,
+    /// and whenever the value changes. The default is [`Bootstrap::Quorum`].
+    pub fn set_bootstrap(&mut self, now: Time, bootstrap: Bootstrap, out: &mut Vec<Output>) {
+        let before = std::mem::replace(&mut self.core.founding.bootstrap, bootstrap);
+        let is_joining = matches!(self.role, Role::Learning(_));
+        if before != bootstrap && self.core.standing() == EMPTY && !is_joining {
+            self.start_over("the rule for founding an ensemble has changed".to_owned(), now, out);
+        }
+    }
+
     /// How this member relates to the rest of its ensemble.
     #[must_use]
     pub fn relations(&self) -> Relations {
         let core = &self.core;
         Relations {
             identity: core.identity.filter(|it| it.is_confirmed()).map(Identity::number),
-            votes: !core.is_lost && !core.has_abstained,
+            votes: !core.is_lost && !core.has_abstained && !core.has_conflict(),
             differences: core.differences(),
         }
     }

@@ -1,7 +1,8 @@
 //! Election notifications from other members: which ones count, and how this member responds.
 
 use super::{Role, Zab};
-use crate::election::{ReceivedVote, Vote, notification};
+use crate::election::{Message, ReceivedVote, Vote, notification};
+use crate::founding::another_history;
 use crate::learner::is_observer;
 use base::{Lsn, NodeId, Time};
 use broadcast::{LinkId, Output};
@@ -18,7 +19,7 @@ impl Zab {
         out: &mut Vec<Output>,
     ) {
         for message in self.mesh.received(&mut self.core, link, bytes, out) {
-            if let Err(reason) = self.core.check_identity(message.identity) {
+            if let Err(reason) = self.check_sender(&message, now, out) {
                 return self.refuse_foreign_member(link, message.from, reason, now, out);
             }
             self.core.note_settings(message.from, &message.settings, out);
@@ -33,6 +34,31 @@ impl Zab {
             }
             self.notified(message.from, message.heard, now, out);
         }
+    }
+
+    /// Compares the sender's history with this member's. This member leaves its role if that
+    /// reveals a conflict, and votes again if it resolves the last one.
+    ///
+    /// # Errors
+    /// The reason to log if the sender belongs to another ensemble.
+    fn check_sender(
+        &mut self,
+        message: &Message,
+        now: Time,
+        out: &mut Vec<Output>,
+    ) -> Result<(), String> {
+        if let Some(report) = &message.report {
+            let had_conflict = self.core.has_conflict();
+            self.core.meet(message.from, report, out);
+            if self.core.has_conflict() != had_conflict {
+                self.start_over(another_history(message.from), now, out);
+            }
+            if self.core.outranks(report) {
+                return Ok(());
+            }
+        }
+        self.core.check_founding(message.report.as_ref())?;
+        self.core.check_identity(message.identity)
     }
 
     /// Closes the connection to a member of another ensemble. A notification is sent first, so that
@@ -65,7 +91,8 @@ impl Zab {
     ) {
         let (state, vote, round) = self.vote();
         let is_voter = self.core.ensemble.is_voter(from);
-        if let (Role::Looking(looking), true) = (&mut self.role, is_voter) {
+        let counts = is_voter && !self.core.has_conflict();
+        if let (Role::Looking(looking), true) = (&mut self.role, counts) {
             let (core, mesh) = (&mut self.core, &mut self.mesh);
             let decided = looking.heard(core, mesh, from, heard, now, out);
             return self.decided(decided, now, out);

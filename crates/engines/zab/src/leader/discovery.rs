@@ -10,8 +10,11 @@ use super::peers::{Stage, taken_over};
 use super::{Leading, Lost, Phase};
 use crate::core::{Core, NOT_INITIALISED, epoch_start, tell};
 use crate::ensemble::node;
+use crate::founding::{EMPTY, another_history};
+use crate::state::Report;
 use base::{NodeId, Time};
 use broadcast::{LinkId, Output};
+use sorted::SortedSet;
 use std::time::Duration;
 use trace::Ensemble as Event;
 use wire::quorum::{Packet, PacketKind, decode_epoch_ack};
@@ -41,7 +44,11 @@ impl Leading {
         }
         let Some(learner) = self.learners.get_mut(&link) else { return Ok(()) };
         (learner.node, learner.observes, learner.stage) = (who, observes, Stage::Registered);
-        learner.identity = identity_of(packet);
+        let report = Report::of_packet(packet.data).filter(|_| core.keeps_state());
+        (learner.identity, learner.has_reported) = (identity_of(packet), report.is_some());
+        if let Some(report) = report {
+            self.admit(core, who, &report, out)?;
+        }
         if !observes {
             self.returning.remove(&who);
         }
@@ -64,6 +71,37 @@ impl Leading {
         }
         self.discover(core, now, out);
         Ok(())
+    }
+
+    /// Compares a learner's history with that of a new ensemble, and counts the learner as joined.
+    ///
+    /// # Errors
+    /// If the learner is a voter with another history. This leader then steps down.
+    fn admit(
+        &mut self,
+        core: &mut Core,
+        who: NodeId,
+        report: &Report,
+        out: &mut Vec<Output>,
+    ) -> Result<(), String> {
+        if !core.ensemble.is_voter(who) {
+            return Ok(());
+        }
+        let is_founding = self.phase == Phase::Discovery && self.initial == EMPTY;
+        if core.meet(who, report, out) || (is_founding && report.has_entries) {
+            self.survivor = Some(who);
+            return Err(another_history(who));
+        }
+        core.note_joined([who].into_iter(), out);
+        if self.is_established() && self.announced != core.founding.provisional {
+            self.ping(core, out);
+        }
+        Ok(())
+    }
+
+    /// Whether `members` can complete a step of discovery.
+    fn suffice(&self, core: &Core, members: &SortedSet<NodeId>) -> bool {
+        core.ensemble.decides(members) && core.may_found(self.initial, members)
     }
 
     /// Handles a voter that elected this leader but has started a new election. If this leader has
@@ -89,12 +127,19 @@ impl Leading {
     /// highest epoch that any of these voters has promised.
     pub(super) fn discover(&mut self, core: &mut Core, now: Time, out: &mut Vec<Output>) {
         let here = self.connected.keys().copied().collect();
-        if self.phase != Phase::Discovery || !core.ensemble.decides(&here) {
+        if self.phase != Phase::Discovery || !self.suffice(core, &here) {
             return;
         }
         let largest = self.connected.values().copied().max().unwrap_or_default();
         self.epoch = largest.max(core.accepted_epoch).max(core.foreseen) + 1;
         tell(Event::EpochProposed { epoch: self.epoch }, out);
+        if self.initial == EMPTY {
+            core.found();
+        }
+        // A learner that has sent no report counts as joined only when ACKEPOCH shows its history.
+        let reported = self.learners.values().filter(|learner| learner.has_reported);
+        core.note_joined(reported.map(|learner| learner.node), out);
+        core.propose_voters(out);
         core.choose_identity(self.learners.values().filter_map(|learner| learner.identity), out);
         self.phase = Phase::Promising(core.promise(self.epoch, out));
         self.begin_phase(core, now);
@@ -128,6 +173,10 @@ impl Leading {
         let Some(learner) = self.learners.get_mut(&link) else { return Ok(()) };
         learner.stage = Stage::Promised(last);
         let who = learner.node;
+        if !learner.has_reported {
+            let report = Report::inferred(i64::from(epoch.unwrap_or(last.epoch())), last);
+            self.admit(core, who, &report, out)?;
+        }
         if let Some(epoch) = epoch {
             let standing = (i64::from(epoch), last);
             // A learner whose history ends at the start of this leader's current epoch is not
@@ -158,7 +207,7 @@ impl Leading {
             return;
         }
         self.promised.insert(core.me);
-        if !core.ensemble.decides(&self.promised) {
+        if !self.suffice(core, &self.promised) {
             return;
         }
         let promised = self.promised.iter().copied().collect();

@@ -46,7 +46,7 @@ pub(crate) fn read_info(core: &Core, packet: &Packet<'_>) -> Result<(LearnerInfo
 pub(crate) fn leader_info(core: &Core, epoch: i64) -> Vec<u8> {
     let mut frame = Vec::new();
     let (at, mut data) = (epoch_start(epoch).0, encode_leader_info().to_vec());
-    core.put_identity(&mut data);
+    core.put_report_and_identity(&mut data);
     put_packet(&mut frame, PacketKind::LeaderInfo, at, Some(&data));
     frame
 }
@@ -91,12 +91,14 @@ impl Learner {
         tell(Event::LearnerSynced { learner: self.node, method, from, upto }, out);
     }
 
-    /// Sends UPTODATE: the learner may serve clients.
-    pub(crate) fn joins(&mut self, link: LinkId, out: &mut Vec<Output>) {
+    /// Sends UPTODATE: the learner may serve clients. The packet reports the voters in force.
+    pub(crate) fn joins(&mut self, core: &Core, link: LinkId, out: &mut Vec<Output>) {
         self.stage = Stage::Active;
         tell(Event::LearnerJoined { learner: self.node }, out);
-        let mut frame = Vec::new();
-        put_packet(&mut frame, PacketKind::UpToDate, -1, None);
+        let (mut frame, mut report) = (Vec::new(), Vec::new());
+        core.put_report(&mut report);
+        let data = Some(&report[..]).filter(|data| !data.is_empty());
+        put_packet(&mut frame, PacketKind::UpToDate, -1, data);
         out.push(Output::Send { link, frame: frame.into(), after: Lsn::ZERO });
     }
 }

@@ -22,6 +22,8 @@ pub(crate) struct Learner {
     pub(crate) observes: bool,
     /// The ensemble identity that the learner sent; `None` if it keeps none.
     pub(crate) identity: Option<Identity>,
+    /// Whether the learner has sent a report about its history.
+    pub(crate) has_reported: bool,
     /// When the learner last sent data, or connected.
     pub(crate) heard: Time,
     /// The zxid up to which the learner has acknowledged that its log is on disk. This
@@ -71,6 +73,7 @@ impl Learner {
             inbound: Inbound::default(),
             observes: false,
             identity: None,
+            has_reported: false,
             heard: now,
             acknowledged: Zxid::ZERO,
             synced_upto: Zxid::ZERO,

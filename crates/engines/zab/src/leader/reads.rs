@@ -105,13 +105,17 @@ impl Leading {
         }
     }
 
-    /// Sends a round of pings.
+    /// Sends a round of pings. They carry a report if the founding of the ensemble has progressed.
     pub(super) fn ping(&mut self, core: &Core, out: &mut Vec<Output>) {
         self.reads.round += 1;
         let mut frame = Vec::new();
-        let mut identity = Vec::new();
-        core.put_identity(&mut identity);
-        let data = Some(&identity[..]).filter(|data| !data.is_empty());
+        let mut suffix = Vec::new();
+        if self.announced != core.founding.provisional {
+            self.announced.clone_from(&core.founding.provisional);
+            core.put_report(&mut suffix);
+        }
+        core.put_identity(&mut suffix);
+        let data = Some(&suffix[..]).filter(|data| !data.is_empty());
         put_packet(&mut frame, PacketKind::Ping, core.history.last().0, data);
         let frame = Bytes::from(frame);
         for (&link, learner) in &mut self.learners {

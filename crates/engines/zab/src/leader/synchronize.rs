@@ -113,7 +113,7 @@ impl Leading {
         learner.acknowledged = learner.acknowledged.max(learner.synced_upto);
         let who = learner.node;
         if self.is_established() {
-            self.up_to_date(link, out);
+            self.up_to_date(core, link, out);
             self.synchronize_all(core, out);
             return Ok(());
         }
@@ -147,6 +147,14 @@ impl Leading {
             self.successor = Some(designated).filter(|leader| *leader != core.me);
             core.activate(next, out);
         }
+        if !core.ensemble.earlier().is_empty() {
+            // This leader's own file may mark it as an observer.
+            let designated = core.designated_by(&core.ensemble.committed, &self.candidates(core));
+            self.successor = (designated != core.me).then_some(designated);
+        }
+        core.commit_voters(out);
+        core.has_served = true;
+        self.announced.clone_from(&core.founding.provisional);
         let supporters = self.installed.iter().copied().collect();
         tell(Event::Established { epoch: self.epoch, supporters }, out);
         out.push(Output::View(View::Primary { last: self.start() }));
@@ -154,7 +162,7 @@ impl Leading {
         let learners = self.learners.iter().filter(|(_, learner)| waiting(learner.stage));
         let links: Vec<LinkId> = learners.map(|(link, _)| *link).collect();
         for link in links {
-            self.up_to_date(link, out);
+            self.up_to_date(core, link, out);
         }
         self.synchronize_all(core, out);
     }
@@ -167,9 +175,9 @@ impl Leading {
         candidates
     }
 
-    fn up_to_date(&mut self, link: LinkId, out: &mut Vec<Output>) {
+    fn up_to_date(&mut self, core: &Core, link: LinkId, out: &mut Vec<Output>) {
         if let Some(learner) = self.learners.get_mut(&link) {
-            learner.joins(link, out);
+            learner.joins(core, link, out);
         }
     }
 }

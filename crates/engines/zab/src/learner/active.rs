@@ -6,6 +6,7 @@ use crate::core::Core;
 use crate::ensemble::node;
 use crate::history::follows;
 use crate::leader::handshake::identity_of;
+use crate::state::Report;
 use base::{Lsn, Zxid};
 use broadcast::{Item, Output};
 use bytes::Bytes;
@@ -40,6 +41,9 @@ impl Learning {
             PacketKind::Ping => {
                 if let Some(identity) = identity_of(packet) {
                     core.take_identity(identity, out);
+                }
+                if let Some(report) = Report::of_packet(packet.data) {
+                    core.take_founding(report.state.as_ref(), out);
                 }
                 self.pings.push_back(packet.zxid);
                 out.push(Output::HeartbeatDue { link: self.link });

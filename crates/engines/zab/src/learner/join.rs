@@ -5,7 +5,10 @@
 use super::master::ObserverMaster;
 use super::{Learning, Lost, Stage, activation, data_of, is_observer};
 use crate::core::{Core, EPOCH_MAX, NOT_INITIALISED, epoch_start, tell};
+use crate::founding::another_history;
 use crate::leader::handshake::identity_of;
+use crate::state::Report;
+use crate::voters::Voters;
 use base::{Lsn, Time, Zxid};
 use broadcast::{Item, LinkId, Output, View};
 use bytes::Bytes;
@@ -30,7 +33,7 @@ impl Learning {
             return Err(format!("the leader's epoch {epoch:#x} is invalid"));
         }
         self.identity = identity_of(packet);
-        core.check_identity(self.identity)?;
+        self.check_leader(core, Report::of_packet(packet.data), out)?;
         let promised = core.accepted_epoch;
         if epoch < promised {
             return Err(format!(
@@ -61,6 +64,33 @@ impl Learning {
         Ok(())
     }
 
+    /// Checks that the leader belongs to this member's ensemble.
+    fn check_leader(
+        &mut self,
+        core: &mut Core,
+        sent: Option<Report>,
+        out: &mut Vec<Output>,
+    ) -> Result<(), Lost> {
+        let report = sent.unwrap_or_else(|| Report::inferred(0, Zxid::ZERO)).of_leader();
+        core.meet(self.leader, &report, out);
+        if core.has_conflict() {
+            return Err(another_history(self.leader));
+        }
+        core.check_founding(Some(&report))?;
+        self.state = report.state;
+        core.check_identity(self.identity)
+    }
+
+    /// Joins or leaves a provisional ensemble. This must be durable before any of the leader's
+    /// history is. Otherwise, after a crash, that history would seem to be of another ensemble.
+    fn join_founding(&self, core: &mut Core, out: &mut Vec<Output>) {
+        let was_provisional = core.founding.provisional.is_some();
+        core.take_founding(self.state.as_ref(), out);
+        if was_provisional || (core.keeps_state() && !core.has_entries()) {
+            self.identity.into_iter().for_each(|identity| core.take_identity(identity, out));
+        }
+    }
+
     /// Handles DIFF, TRUNC or SNAP, the leader's choice of synchronization method.
     pub(super) fn sync_choice(
         &mut self,
@@ -70,6 +100,9 @@ impl Learning {
         out: &mut Vec<Output>,
     ) -> Result<(), Lost> {
         let at = Zxid(packet.zxid);
+        if kind != PacketKind::Ping {
+            self.join_founding(core, out);
+        }
         match kind {
             PacketKind::Diff | PacketKind::Trunc if core.wants_snapshot => {
                 let reason = "the leader cannot send a snapshot, and this member cannot roll back \
@@ -240,8 +273,9 @@ impl Learning {
             }
             PacketKind::UpToDate if self.stage == Stage::Installed => {
                 let before = core.place(self.leader);
+                self.take_state(core, Report::of_packet(packet.data), out);
                 self.up_to_date(core, out);
-                if core.place(self.leader) == before {
+                if core.place(self.leader) == before && self.observes == is_observer(core) {
                     return Ok(());
                 }
                 core.designate(crate::ensemble::sid(self.leader));
@@ -283,6 +317,12 @@ impl Learning {
             core.take_identity(identity, out);
         }
         self.see_configuration(core, packet.data, out);
+        if let Some(state) = &self.state {
+            core.take_voters(state.voters.clone(), out);
+        } else if self.master == self.leader {
+            let text = String::from_utf8_lossy(packet.data.unwrap_or_default());
+            self.voters = core.parse_configuration(&text).as_ref().and_then(Voters::of);
+        }
         while let Some((at, item)) = self.queue.pop_decided() {
             core.append(at, item, None, out);
         }
@@ -308,6 +348,15 @@ impl Learning {
         self.send(frame, after, out);
     }
 
+    /// Stores the state of the established leader. If the leader reports none, the voters in its
+    /// file are in force.
+    fn take_state(&mut self, core: &mut Core, report: Option<Report>, out: &mut Vec<Output>) {
+        let state = report.and_then(|report| report.state);
+        core.take_founding(state.as_ref(), out);
+        let named = self.voters.take().into_iter().collect();
+        core.take_voters(state.map_or(named, |state| state.voters), out);
+    }
+
     /// Handles UPTODATE: the leader is established, so its whole history is committed.
     ///
     /// A snapshot is fuzzy: it may include only some of the entries that were committed during the
@@ -316,8 +365,7 @@ impl Learning {
     /// mixed state.
     fn up_to_date(&mut self, core: &mut Core, out: &mut Vec<Output>) {
         self.stage = Stage::Active;
-        let observes = is_observer(core); // the new configuration may change the role
-        core.setbacks = 0;
+        (core.setbacks, core.has_served) = (0, true);
         core.elected.epoch = self.epoch;
         // A configuration that the leader has only proposed takes effect when it is committed.
         // Deviation: ZooKeeper activates it immediately, and reports it to others as committed.
@@ -339,7 +387,7 @@ impl Learning {
         while let Some((at, item)) = self.queue.pop() {
             core.append(at, item, None, out);
         }
-        base::test_assert!(!observes || core.history.undecided().next().is_none());
+        base::test_assert!(!self.observes || core.history.undecided().next().is_none());
         if !is_observer(core) {
             let master = ObserverMaster::begin(core, (epoch, self.link), self.heard, out);
             self.observers = master.map(Box::new);
@@ -360,7 +408,7 @@ fn would_lose_standalone_data(core: &Core) -> bool {
 }
 
 const STANDALONE_DATA: &str = "this server has the data of a standalone server, which the leader \
-                               would overwrite. To keep this data, stop the other servers, empty \
-                               their data directories except for myid, and start this server \
-                               first. To use the leader's data, move this server's version-2 \
+                               would overwrite. To keep this data, stop the other servers, move \
+                               all files but myid out of their data directories, and start this \
+                               server first. To use the leader's data, move this server's version-2 \
                                directories aside";

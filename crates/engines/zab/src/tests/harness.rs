@@ -28,7 +28,7 @@ use sorted::{SortedMap, SortedSet};
 use std::collections::VecDeque;
 use std::time::Duration;
 use transcript::Transcript;
-use wire::quorum::{Membership, Rules, Status, put_touch};
+use wire::quorum::{Membership, Status, put_touch};
 
 /// The settings that members start with.
 #[derive(Clone)]
@@ -91,7 +91,7 @@ pub(super) fn members_text(ids: &[u64]) -> String {
 }
 
 fn membership(text: &str) -> Membership {
-    Membership::parse(text, &Rules::DEFAULT).expect("the text is a valid membership")
+    Membership::of_text(text.as_bytes(), false).expect("the text is a valid membership")
 }
 
 impl Cluster {

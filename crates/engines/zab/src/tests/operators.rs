@@ -1,15 +1,7 @@
 //! Operator actions between restarts: replacing disks and editing the member lists.
 
 use super::harness::{Cluster, Harness, members_text};
-use super::{guarded, ms, z};
-
-fn serving(size: u64) -> Cluster {
-    let mut cluster = guarded(size);
-    cluster.start_all();
-    assert_eq!(cluster.elect(), size);
-    cluster.propose(size, &["a"]);
-    cluster
-}
+use super::{guarded, ms, serving, settle_with_one_leader, z};
 
 /// Restarts a member with a file that lists the voters 1 to `size`.
 fn edit(cluster: &mut Cluster, id: u64, size: u64) {
@@ -17,14 +9,6 @@ fn edit(cluster: &mut Cluster, id: u64, size: u64) {
         cluster.crash(id);
     }
     cluster.restart_with_members(id, &members_text(&(1..=size).collect::<Vec<_>>()));
-}
-
-/// Runs for half a minute and asserts that there are never two leaders.
-fn settle_with_one_leader(cluster: &mut Cluster) {
-    for _ in 0..300 {
-        cluster.run(ms(100));
-        assert!(cluster.leaders().len() <= 1, "{:?} lead", cluster.leaders());
-    }
 }
 
 #[test]
@@ -81,11 +65,14 @@ fn members_whose_disks_were_replaced_one_after_the_other_vote_again() {
     }
 }
 
+/// The founders act like ZooKeeper servers, which do not say that their ensemble is provisional.
 #[test]
 fn standalone_data_is_not_overwritten_by_an_ensemble_founded_without_it() {
     let mut cluster = guarded(3);
     cluster.prepare_disk(1, (0, 0), &[(z(0, 1), "kept")]);
+    cluster.setup.guarded = false;
     cluster.start_and_elect(&[2, 3]);
+    cluster.setup.guarded = true;
     cluster.restart(1);
     cluster.until("1 stops", |cluster| cluster.fatal(1).is_some());
     assert_eq!(cluster.on_disk(1), ["kept"]);

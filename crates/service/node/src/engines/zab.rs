@@ -1,19 +1,28 @@
 //! The adapter for ZAB. This engine handles ZooKeeper's configurations itself, and also writes
 //! their files.
 //!
-//! To enable the safeguards against operator mistakes, a host sets two registers in
-//! [`Beginning::log`]:
-//! - `zab::ENSEMBLE_ID` holds the number in the file of that name, or 0 if the file does not exist.
-//! - `storage::INITIALIZE` is set if the file of that name existed before recovery.
+//! To enable the safeguards against operator mistakes, a host builds [`Beginning::log`] with
+//! [`zab_log`]. It also sets the register `storage::INITIALIZE` if the file of that name existed
+//! before recovery.
 
 use super::{Beginning, MemberEngine, StartEngine, shown};
 use crate::recovery::RecoverError;
 use base::{NodeId, Time, Zxid};
-use broadcast::{LinkId, Output, Relations};
+use broadcast::{Base, LinkId, Log, Output, Relations};
 use keeper::Members;
 use tree::Tree;
 use wire::quorum::{Membership, Status};
-use zab::{Config, Durable, Reconfigurable, Safeguards, Zab};
+use zab::{Config, Durable, EnsembleState, Reconfigurable, Safeguards, Zab};
+
+/// What a ZAB member's safeguards need from its directory of snapshots: the number in the file
+/// `zab::ENSEMBLE_ID` and the text of the file `zab::ENSEMBLE_STATE`, if these files exist.
+#[must_use]
+pub fn zab_log(identity: Option<i64>, state: Option<String>) -> Log {
+    let registers = [(zab::ENSEMBLE_ID.to_owned(), identity.unwrap_or(0))].into();
+    let configuration = state.unwrap_or_default().into();
+    let base = Some(Base { index: 0, period: 0, at: Zxid::ZERO, configuration });
+    Log { registers, base, ..Log::default() }
+}
 
 impl StartEngine for Config {
     fn start(&self, beginning: Beginning<'_>) -> Result<Box<dyn MemberEngine>, RecoverError> {
@@ -37,6 +46,13 @@ impl StartEngine for Config {
                 safeguards = safeguards.with_empty_vote_guard();
             }
         }
+        if let Some(base) = &beginning.log.base {
+            let state = EnsembleState::parse(&String::from_utf8_lossy(&base.configuration));
+            let what = "this file in version-2 is malformed; move it aside, and leave the server \
+                        lines as they were when this member last served";
+            let malformed = storage::Error::BadFile { path: zab::ENSEMBLE_STATE.into(), what };
+            safeguards = safeguards.with_ensemble_state(state.ok_or(malformed)?);
+        }
         let (now, out) = (beginning.now, beginning.out);
         Ok(Box::new(Zab::recover_with(self.clone(), durable, safeguards, now, out)))
     }
@@ -59,6 +75,10 @@ impl MemberEngine for Zab {
 
     fn set_file(&mut self, _: &Membership, settings: Vec<String>, out: &mut Vec<Output>) {
         self.set_settings(settings, out);
+    }
+
+    fn set_bootstrap(&mut self, now: Time, bootstrap: broadcast::Bootstrap, out: &mut Vec<Output>) {
+        Zab::set_bootstrap(self, now, bootstrap, out);
     }
 
     fn relations(&self) -> Option<Relations> {

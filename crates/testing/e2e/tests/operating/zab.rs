@@ -18,6 +18,8 @@ use wire::quorum::PeerType::{Observer, Participant};
 /// Much longer than an election takes when nothing blocks it.
 const OBSERVATION_TIME: Duration = Duration::from_secs(2);
 
+const FOUNDED_WITHOUT: &str = "this ensemble was founded without a voter";
+
 fn prepared(size: usize) -> Result<Ensemble> {
     Ensemble::new(&vec![Kind::QUORATE; size], faults::patient_config_of(&Kind::QUORATE))
 }
@@ -126,7 +128,8 @@ fn an_ensemble_founded_by_empty_members_does_not_overwrite_standalone_data() -> 
     [1, 2].into_iter().try_for_each(|n| ensemble.start(n))?;
     ensemble.wait_for_all()?;
     ensemble.start(0)?;
-    ensemble.wait_for_log(0, "the data of a standalone server")?;
+    ensemble.wait_for_log(0, "data may be the only copy")?;
+    [1, 2].into_iter().try_for_each(|n| ensemble.wait_for_log(n, FOUNDED_WITHOUT))?;
 
     // Apply the remedy that the log message suggests.
     (0..3).try_for_each(|n| ensemble.kill(n))?;
@@ -135,6 +138,51 @@ fn an_ensemble_founded_by_empty_members_does_not_overwrite_standalone_data() -> 
     ensemble.wait_for_all()?;
     ensemble.start_all()?;
     ensemble.all_have(&["/kept"])
+}
+
+#[test]
+fn founders_stay_stopped_until_a_late_voter_of_the_first_epoch_is_empty() -> Result<()> {
+    let mut ensemble = prepared(3)?;
+    ensemble.start_led_by_last_voter()?;
+    create(ensemble.address(0), "/old")?;
+    (0..3).try_for_each(|n| ensemble.stop(n))?;
+    for name in ["ensembleId", "ensembleState"] {
+        // ZooKeeper writes neither file.
+        fs::remove_file(ensemble.data_directory(0).join("version-2").join(name))?;
+    }
+    [1, 2].into_iter().try_for_each(|n| ensemble.replace_disk(n))?;
+    [1, 2].into_iter().try_for_each(|n| ensemble.start(n))?;
+    ensemble.wait_for_all()?;
+    create(ensemble.address(1), "/new")?;
+    ensemble.start(0)?;
+    let state = |n| ensemble.data_directory(n).join("version-2/ensembleState");
+    let is_stopped = |n| fs::read_to_string(state(n)).is_ok_and(|it| it.contains("conflicts=1"));
+    e2e::operator::wait_until("the founders stop", || Ok(is_stopped(1) && is_stopped(2)))?;
+    (0..3).try_for_each(|n| ensemble.kill(n))?;
+    [1, 2].into_iter().try_for_each(|n| ensemble.start(n))?;
+    thread::sleep(OBSERVATION_TIME);
+    ensure!(ensemble.leader().is_none(), "a founder leads");
+    ensemble.replace_disk(0)?;
+    ensemble.start_all()?;
+    ensemble.all_have(&["/new"])
+}
+
+#[test]
+fn shrinking_to_the_member_that_restarts_first_keeps_one_leader() -> Result<()> {
+    let mut ensemble = prepared(3)?;
+    ensemble.start_led_by_last_voter()?;
+    let observers = [1, 2].map(|n| ensemble.server_line(n) + ":observer");
+    for n in 0..3 {
+        ensemble.stop(n)?;
+        observers.iter().for_each(|line| ensemble.configure(n, line));
+        ensemble.configure(n, "standaloneEnabled=false");
+        ensemble.start_all()?;
+        create(ensemble.address(n), &format!("/{n}"))?;
+        ensure!(ensemble.leaders().len() == 1, "{:?} lead", ensemble.leaders());
+    }
+    [1, 2].into_iter().try_for_each(|n| ensemble.stop(n))?;
+    create(ensemble.address(0), "/alone")?;
+    ensemble.all_have(&["/0", "/1", "/2", "/alone"])
 }
 
 /// Follows the order in which a Kubernetes StatefulSet scales up: the new members start first, and

@@ -37,7 +37,7 @@ impl ObserverMaster {
             }
             Stage::Synced => {
                 read_history_ack(&packet, self.epoch)?;
-                observer.joins(link, out);
+                observer.joins(core, link, out);
                 self.synchronize_all(core, out);
                 Ok(())
             }

@@ -4,7 +4,7 @@
 use super::{Cluster, Harness, item, membership};
 use crate::config::{ACCEPTED_EPOCH, CURRENT_EPOCH};
 use base::Zxid;
-use broadcast::{Channel, Context, Decision, Input, Item, LinkId, Proposal, View};
+use broadcast::{Bootstrap, Channel, Context, Decision, Input, Item, LinkId, Proposal, View};
 use jute::Encode;
 use trace::{Ensemble as Event, SyncMethod};
 use wire::quorum::PeerState;
@@ -80,6 +80,28 @@ impl Cluster {
         self.node_mut(id).engine.oracle_says(now, may_go_on, &mut out);
         self.perform(id, out);
         self.flow();
+    }
+
+    /// Sets when a running member founds an ensemble.
+    pub(in crate::tests) fn set_bootstrap(&mut self, id: u64, bootstrap: Bootstrap) {
+        let (now, mut out) = (self.now, Vec::new());
+        self.node_mut(id).engine.set_bootstrap(now, bootstrap, &mut out);
+        self.perform(id, out);
+    }
+
+    /// Whether a member's disk says that its ensemble is provisional.
+    pub(in crate::tests) fn is_provisional(&self, id: u64) -> bool {
+        self.disks[&id].ensemble_state().contains("provisional=")
+    }
+
+    /// The running members that serve clients.
+    pub(in crate::tests) fn serving(&self) -> Vec<u64> {
+        self.members.keys().copied().filter(|id| self.status(*id).serving).collect()
+    }
+
+    /// Forgets what members have applied, because an operator has chosen another history.
+    pub(in crate::tests) fn forget_order(&mut self) {
+        self.order.clear();
     }
 
     /// Makes the test answer the member's requests to read its log.

@@ -2,7 +2,7 @@
 
 use super::membership;
 use crate::config::{ACCEPTED_EPOCH, CURRENT_EPOCH};
-use crate::{Durable, ENSEMBLE_ID, Safeguards};
+use crate::{Durable, ENSEMBLE_ID, ENSEMBLE_STATE, EnsembleState, Safeguards};
 use base::{Lsn, Zxid};
 use broadcast::{Input, Item, LinkId, Record};
 use sim_kit::disk::WriteBuffer;
@@ -150,7 +150,12 @@ impl Disk {
         let safeguards = Safeguards::default().with_shown_configuration(self.shown());
         let Some(random) = random else { return safeguards };
         let safeguards = safeguards.with_identity(self.register(ENSEMBLE_ID), random);
-        safeguards.with_empty_vote_guard().with_standalone_data_guard()
+        let state = EnsembleState::parse(self.ensemble_state()).expect("a good text");
+        safeguards.with_ensemble_state(state).with_empty_vote_guard().with_standalone_data_guard()
+    }
+
+    pub(super) fn ensemble_state(&self) -> &str {
+        self.texts.get(ENSEMBLE_STATE).map_or("", String::as_str)
     }
 
     /// The latest configuration in the durable history.

@@ -1,0 +1,173 @@
+//! Founding an ensemble: who may do it, and what happens if it was founded without a voter's data.
+//!
+//! With [`Bootstrap::All`] and [`Bootstrap::Never`], a leader without a history needs all voters.
+//! With `Never`, an empty member is no candidate either.
+//!
+//! With [`Bootstrap::Quorum`], empty members cannot tell a voter that is new from one that has all
+//! the data and is late. Their ensemble is therefore *provisional* until every voter has joined:
+//!
+//! - A provisional voter that meets a voter with another history records a *conflict*. From then on
+//!   it neither votes nor follows, until that voter is empty or has joined this ensemble.
+//! - A member with a history ignores the votes and the leader of a provisional ensemble, unless it
+//!   has that ensemble's identity.
+//!
+//! ZooKeeper servers and earlier releases do not say where their history is from. Once such a voter
+//! has joined, it could pass the history on unnoticed, so the ensemble is no longer provisional.
+//! Deviation: in ZooKeeper, the history with the higher epoch and zxid overwrites the other.
+
+use crate::core::{Core, tell};
+use crate::identity::Identity;
+use crate::state::{EnsembleState, Report};
+use base::{NodeId, Zxid};
+use broadcast::{Bootstrap, Output};
+use sorted::SortedSet;
+use trace::{Ensemble as Event, Notice};
+
+/// A member's part in the founding of its ensemble.
+#[derive(Clone, Debug, Default, Hash)]
+pub(crate) struct Founding {
+    pub(crate) bootstrap: Bootstrap,
+    /// The voters that have joined, for as long as the ensemble is provisional.
+    pub(crate) provisional: Option<SortedSet<NodeId>>,
+    /// The voters that have shown another history.
+    pub(crate) conflicts: SortedSet<NodeId>,
+}
+
+/// The standing of a member without a history.
+pub(crate) const EMPTY: (i64, Zxid) = (0, Zxid::ZERO);
+
+impl Core {
+    /// Whether this member is empty and must not be the leader that founds an ensemble.
+    pub(crate) fn only_joins(&self) -> bool {
+        self.founding.bootstrap == Bootstrap::Never && self.standing() == EMPTY
+    }
+
+    /// Whether `members` suffice for a leader with this standing, as far as founding is concerned.
+    pub(crate) fn may_found(&self, standing: (i64, Zxid), members: &SortedSet<NodeId>) -> bool {
+        let takes_part = |voter: &NodeId| *voter == self.me || members.contains(voter);
+        standing != EMPTY
+            || self.founding.bootstrap == Bootstrap::Quorum
+            || self.ensemble.voters().iter().all(takes_part)
+    }
+
+    /// Whether this member must not serve, because a voter has another history.
+    pub(crate) fn has_conflict(&self) -> bool {
+        self.founding.conflicts.iter().any(|other| self.ensemble.is_voter(*other))
+    }
+
+    /// Makes the ensemble that this empty leader founds provisional.
+    pub(crate) fn found(&mut self) {
+        self.founding.provisional = self.keeps_state().then(|| [self.me].into());
+    }
+
+    /// Records, on the leader, that voters have joined. The founding is complete when all have.
+    pub(crate) fn note_joined(&mut self, new: impl Iterator<Item = NodeId>, out: &mut Vec<Output>) {
+        let Some(joined) = &mut self.founding.provisional else { return };
+        joined.extend(new);
+        if self.ensemble.voters().iter().all(|voter| joined.contains(voter)) {
+            self.founding.provisional = None;
+        }
+        self.store_state(out);
+    }
+
+    /// Adopts the leader's knowledge of whether the ensemble is provisional.
+    pub(crate) fn take_founding(&mut self, state: Option<&EnsembleState>, out: &mut Vec<Output>) {
+        let provisional = state.and_then(|state| state.provisional.clone());
+        self.founding.provisional = provisional.filter(|_| self.keeps_state());
+        self.founding.conflicts.clear();
+        self.store_state(out);
+    }
+
+    /// Compares a voter's history with that of this member, if this member's ensemble is
+    /// provisional. Returns whether the voter has another history.
+    pub(crate) fn meet(&mut self, who: NodeId, peer: &Report, out: &mut Vec<Output>) -> bool {
+        let is_voter = self.ensemble.is_voter(who);
+        let Some(joined) = self.founding.provisional.as_ref().filter(|_| is_voter) else {
+            return false;
+        };
+        let is_ours =
+            if peer.state.is_some() { self.has_identity(peer) } else { joined.contains(&who) };
+        let is_other = peer.has_entries && !is_ours;
+        if is_other {
+            self.meet_other_history(who, peer, out);
+        } else {
+            self.founding.conflicts.remove(&who);
+            let is_complete = match &peer.state {
+                Some(state) => peer.has_entries && state.provisional.is_none(),
+                None => self.founding.conflicts.is_empty(),
+            };
+            if is_complete {
+                self.take_founding(None, out);
+            }
+        }
+        self.store_state(out);
+        is_other
+    }
+
+    /// A member without entries has nothing to lose, and may be left over from a founding that
+    /// failed. It joins the other history if that has a leader, or will win the election.
+    fn meet_other_history(&mut self, who: NodeId, peer: &Report, out: &mut Vec<Output>) {
+        let gives_way = !self.has_served && loses(self.current_epoch, peer.epoch);
+        if !self.has_entries() && peer.leads {
+            self.founding.conflicts.clear();
+        } else if (self.has_entries() || !gives_way)
+            && self.ensemble.am_voter()
+            && self.founding.conflicts.insert(who)
+        {
+            tell(Event::Notice(Notice::FoundedWithout { peer: who }), out);
+        }
+    }
+
+    /// Whether a peer is a provisional member without entries that will vote for this member's
+    /// history. Its identity is then of no concern.
+    pub(crate) fn outranks(&self, peer: &Report) -> bool {
+        let is_free =
+            |state: &EnsembleState| state.provisional.is_some() && state.conflicts.is_empty();
+        peer.state.as_ref().is_some_and(is_free)
+            && !peer.has_entries
+            && loses(peer.epoch, self.current_epoch)
+    }
+
+    /// Checks that a peer does not belong to an ensemble that was founded without this member's
+    /// history.
+    ///
+    /// # Errors
+    /// The reason to log if it does.
+    pub(crate) fn check_founding(&self, peer: Option<&Report>) -> Result<(), String> {
+        let is_provisional = |state: &EnsembleState| state.provisional.is_some();
+        let is_other = |peer: &Report| {
+            peer.state.as_ref().is_some_and(is_provisional) && !self.has_identity(peer)
+        };
+        if self.keeps_state() && self.has_entries() && peer.is_some_and(is_other) {
+            return Err(FOUNDED_WITHOUT.to_owned());
+        }
+        Ok(())
+    }
+
+    /// Logs why this member waits, if the founding of its ensemble is the reason.
+    pub(crate) fn explain_founding(&self, out: &mut Vec<Output>) {
+        for peer in self.founding.conflicts.iter().filter(|peer| self.ensemble.is_voter(**peer)) {
+            tell(Event::Notice(Notice::FoundedWithout { peer: *peer }), out);
+        }
+    }
+
+    fn has_identity(&self, peer: &Report) -> bool {
+        peer.identity != 0 && self.identity.map(Identity::number) == Some(peer.identity)
+    }
+}
+
+/// The reason for which a member leaves its role after it has met a voter with another history.
+pub(crate) fn another_history(who: NodeId) -> String {
+    format!("server {} has a history, and this ensemble was founded without it", who.0)
+}
+
+/// Whether a member without entries, in the epoch `own`, loses an election against a member with
+/// entries, in the epoch `other`, that cannot be of the same founding.
+fn loses(own: i64, other: i64) -> bool {
+    own == 0 || own < other
+}
+
+const FOUNDED_WITHOUT: &str = "empty members have founded an ensemble without this member, whose \
+                               data may be the only copy. To keep this data, stop those members, \
+                               move all files but myid out of their data directories, and start \
+                               them again";

@@ -1,0 +1,177 @@
+//! What a member knows about its ensemble beyond ZooKeeper's files, on disk and in messages.
+//!
+//! Both forms consist of `name=value` lines, and unknown names are ignored:
+//!
+//! ```text
+//! voters=1,2,3      a voter list in force; there are several during a change (`voters`)
+//! provisional=2,3   the ensemble is provisional, and these voters have joined (`founding`)
+//! conflicts=1       these voters have another history, so this member does not serve
+//! epoch=4           only in messages: the sender's current epoch
+//! entries=true      only in messages: whether the sender's history has entries
+//! ```
+//! In a message, the lines are a suffix that precedes the settings and the identity.
+
+use crate::core::Core;
+use crate::identity::Identity;
+use crate::suffix;
+use crate::voters::Voters;
+use base::{NodeId, Zxid};
+use broadcast::{Output, Record};
+use sorted::SortedSet;
+use std::fmt;
+
+/// The name of the text that holds a member's [`EnsembleState`], and of its file. The host keeps it
+/// with the epochs, because it describes the same history.
+pub const ENSEMBLE_STATE: &str = "ensembleState";
+
+/// The voters under which a member last served, and whether its ensemble is provisional. The
+/// default is the state of a member that has stored none.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub struct EnsembleState {
+    pub(crate) voters: Vec<Voters>,
+    pub(crate) provisional: Option<SortedSet<NodeId>>,
+    pub(crate) conflicts: SortedSet<NodeId>,
+}
+
+impl EnsembleState {
+    /// Reads the text stored under [`ENSEMBLE_STATE`]; `None` if it is malformed.
+    #[must_use]
+    pub fn parse(text: &str) -> Option<EnsembleState> {
+        let mut state = EnsembleState::default();
+        for line in text.lines() {
+            match line.split_once('=')? {
+                ("voters", list) => state.voters.push(Voters::parse(list)?),
+                ("provisional", ids) => state.provisional = Some(parse_ids(ids)?),
+                ("conflicts", ids) => state.conflicts = parse_ids(ids)?,
+                _ => {}
+            }
+        }
+        Some(state)
+    }
+}
+
+impl fmt::Display for EnsembleState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let ids = |ids: &SortedSet<NodeId>| join(ids.iter().map(|id| id.0));
+        for list in &self.voters {
+            writeln!(f, "voters={list}")?;
+        }
+        if let Some(joined) = &self.provisional {
+            writeln!(f, "provisional={}", ids(joined))?;
+        }
+        if !self.conflicts.is_empty() {
+            writeln!(f, "conflicts={}", ids(&self.conflicts))?;
+        }
+        Ok(())
+    }
+}
+
+/// What a message shows about its sender.
+#[derive(Clone, Debug, Hash)]
+pub(crate) struct Report {
+    /// `None` if the sender is a ZooKeeper server or runs an earlier release.
+    pub(crate) state: Option<EnsembleState>,
+    /// The number of the sender's identity; 0 if it has none.
+    pub(crate) identity: u64,
+    pub(crate) epoch: i64,
+    pub(crate) has_entries: bool,
+    pub(crate) leads: bool,
+}
+
+impl Report {
+    /// The report at the end of a message, from which the later suffixes have been removed.
+    pub(crate) fn of_suffix(message: &[u8], identity: Option<Identity>) -> Option<Report> {
+        let (_, text) = suffix::split(message, MARKER)?;
+        let value = |name| text.lines().find_map(|line| line.strip_prefix(name));
+        Some(Report {
+            state: Some(EnsembleState::parse(text)?),
+            identity: identity.map_or(0, Identity::number),
+            epoch: value("epoch=")?.parse().ok()?,
+            has_entries: value("entries=")?.parse().ok()?,
+            leads: false,
+        })
+    }
+
+    /// The report at the end of a packet's data, if the sender has appended one.
+    pub(crate) fn of_packet(data: Option<&[u8]>) -> Option<Report> {
+        let (rest, identity) = Identity::split(data?);
+        Report::of_suffix(rest, identity)
+    }
+
+    /// The report for a member that sends none, and whose history is known to end at `last`.
+    pub(crate) fn inferred(epoch: i64, last: Zxid) -> Report {
+        Report { state: None, identity: 0, epoch, has_entries: last > Zxid::ZERO, leads: false }
+    }
+
+    /// This report, of a member that leads. A leader that sends no report may have written entries
+    /// since its election.
+    pub(crate) fn of_leader(self) -> Report {
+        Report { has_entries: self.has_entries || self.state.is_none(), leads: true, ..self }
+    }
+}
+
+impl Core {
+    /// Whether the host keeps an [`EnsembleState`].
+    pub(crate) fn keeps_state(&self) -> bool {
+        self.stored_state.is_some()
+    }
+
+    /// Persists the state if it has changed.
+    pub(crate) fn store_state(&mut self, out: &mut Vec<Output>) {
+        let state = self.state();
+        let Some(stored) = self.stored_state.as_mut().filter(|stored| **stored != state) else {
+            return;
+        };
+        let text = Some(state.to_string()).filter(|text| !text.is_empty());
+        *stored = state;
+        self.history.persist(Record::Text { name: ENSEMBLE_STATE, text }, out);
+    }
+
+    /// Appends this member's report to a message, if the host keeps the state.
+    pub(crate) fn put_report(&self, message: &mut Vec<u8>) {
+        if self.keeps_state() {
+            let (state, epoch, entries) = (self.state(), self.current_epoch, self.has_entries());
+            suffix::put(message, MARKER, &format!("{state}epoch={epoch}\nentries={entries}"));
+        }
+    }
+
+    /// Whether this member has a history with entries.
+    pub(crate) fn has_entries(&self) -> bool {
+        !self.is_lost && self.history.last_entry() > Zxid::ZERO
+    }
+
+    fn state(&self) -> EnsembleState {
+        EnsembleState {
+            voters: self.ensemble.in_force().to_vec(),
+            provisional: self.founding.provisional.clone(),
+            conflicts: self.founding.conflicts.clone(),
+        }
+    }
+}
+
+/// The ids, separated by commas.
+pub(crate) fn join(ids: impl Iterator<Item = impl ToString>) -> String {
+    ids.map(|id| id.to_string()).collect::<Vec<_>>().join(",")
+}
+
+fn parse_ids(text: &str) -> Option<SortedSet<NodeId>> {
+    text.split(',').map(|id| id.parse().ok().map(NodeId)).collect()
+}
+
+const MARKER: [u8; 4] = *b"\xf5QES";
+
+#[cfg(test)]
+mod tests {
+    use super::EnsembleState;
+
+    #[test]
+    fn a_state_is_read_back_and_a_damaged_one_is_refused() {
+        let text = "voters=1,2,3\nvoters=1,2 group.1=1:2 weight.1=3 weight.2=1\nprovisional=2,3\n\
+                    conflicts=1\n";
+        let state = EnsembleState::parse(&format!("{text}later=1\n")).expect("a good text");
+        assert_eq!(state.to_string(), text);
+        for bad in ["voters", "voters=", "voters=1,x", "voters=1,2 group.1=1", "provisional=-"] {
+            assert_eq!(EnsembleState::parse(bad), None, "{bad}");
+        }
+    }
+}

@@ -1,0 +1,177 @@
+//! Editing the voters in the configuration files: a list counts once a quorum of the previous list
+//! has accepted it.
+
+use super::harness::{Cluster, Harness, ensemble_text};
+use super::{ORDERS, ms, serving, settle_with_one_leader};
+use wire::quorum::PeerState;
+
+const WAITING: &str = "the server lines are not in effect yet";
+
+/// Restarts a member with a file that lists these numbers of voters and observers.
+fn edit(cluster: &mut Cluster, id: u64, (voters, observers): (u64, u64)) {
+    if cluster.runs(id) {
+        cluster.crash(id);
+    }
+    cluster.restart_with_members(id, &ensemble_text(voters, observers));
+}
+
+/// Edits the files in this order. After each restart, all members serve and one write succeeds.
+fn roll(cluster: &mut Cluster, order: &[u64], file: (u64, u64)) {
+    for id in order {
+        cluster.crash(*id);
+        cluster.run(ms(3_000));
+        edit(cluster, *id, file);
+        settle_with_one_leader(cluster);
+        let leader = cluster.elect();
+        let mut written = cluster.state(leader);
+        cluster.propose(leader, &["b"]);
+        written.push("b".to_owned());
+        cluster.assert_all(&written.iter().map(String::as_str).collect::<Vec<_>>());
+    }
+}
+
+#[test]
+fn shrinking_to_one_voter_keeps_one_leader_in_every_order() {
+    for order in ORDERS {
+        let mut cluster = serving(3);
+        roll(&mut cluster, &order, (1, 2));
+        assert!([2, 3].iter().all(|id| cluster.status(*id).role == PeerState::Observing));
+        [2, 3].into_iter().for_each(|id| cluster.crash(id));
+        edit(&mut cluster, 1, (1, 0));
+        assert_eq!((cluster.elect(), cluster.state(1).len()), (1, 4));
+    }
+}
+
+#[test]
+fn voters_become_observers_and_voters_again_in_every_order() {
+    for order in ORDERS {
+        for order in [[&order[..], &[4, 5]].concat(), [&[5, 4], &order[..]].concat()] {
+            let mut cluster = serving(5);
+            roll(&mut cluster, &order, (3, 2));
+            roll(&mut cluster, &order, (5, 0));
+        }
+    }
+}
+
+#[test]
+fn one_voter_grows_to_three() {
+    let mut cluster = serving(1);
+    [2, 3, 1].into_iter().for_each(|id| edit(&mut cluster, id, (3, 0)));
+    cluster.elect();
+    cluster.crash(1);
+    cluster.elect();
+    cluster.assert_all(&["a"]);
+}
+
+#[test]
+fn a_member_that_lists_only_itself_does_not_lead_beside_the_others() {
+    for file in [(1, 2), (1, 0)] {
+        let mut cluster = serving(3);
+        cluster.isolate(1);
+        edit(&mut cluster, 1, file);
+        settle_with_one_leader(&mut cluster);
+        assert_eq!(cluster.serving(), [2, 3]);
+        assert!(cluster.count(1, WAITING) > 1);
+    }
+}
+
+#[test]
+fn growing_in_a_partition_gives_no_second_leader() {
+    for [edited, a, b] in ORDERS {
+        let mut cluster = serving(3);
+        [4, 5].into_iter().for_each(|id| edit(&mut cluster, id, (5, 0)));
+        cluster.elect();
+        for (old, new) in [a, b].into_iter().flat_map(|old| [edited, 4, 5].map(|new| (old, new))) {
+            cluster.part(old, new);
+        }
+        edit(&mut cluster, edited, (5, 0));
+        settle_with_one_leader(&mut cluster);
+        let leader = cluster.elect_among(&[a, b]);
+        cluster.propose(leader, &["b"]);
+        cluster.heal();
+        settle_with_one_leader(&mut cluster);
+        cluster.elect();
+        cluster.assert_all(&["a", "b"]);
+    }
+}
+
+/// Members 1 and 2 still have the old file, and lack a write that 3, 4 and 5 have committed.
+#[test]
+fn members_with_the_old_file_do_not_return_to_it_without_the_new_voters() {
+    let mut cluster = serving(3);
+    [4, 5].into_iter().for_each(|id| edit(&mut cluster, id, (5, 0)));
+    cluster.elect();
+    [1, 2].into_iter().for_each(|id| cluster.crash(id));
+    edit(&mut cluster, 3, (5, 0));
+    cluster.start_and_elect(&[1]);
+    assert_eq!(cluster.start_and_elect(&[2]), 3);
+    [1, 2].into_iter().for_each(|id| cluster.crash(id));
+    cluster.propose(3, &["b"]);
+    [3, 4, 5].into_iter().for_each(|id| cluster.crash(id));
+    [1, 2].into_iter().for_each(|id| cluster.restart(id));
+    cluster.settle();
+    assert_eq!(cluster.serving(), []);
+}
+
+#[test]
+fn a_future_observer_with_the_best_history_hands_it_over() {
+    for order in ORDERS {
+        let mut cluster = serving(3);
+        cluster.crash(1);
+        cluster.propose(3, &["b"]);
+        [2, 3].into_iter().for_each(|id| cluster.crash(id));
+        for id in order {
+            edit(&mut cluster, id, (1, 2));
+            cluster.run(ms(5_000));
+        }
+        cluster.settle();
+        assert_eq!(cluster.elect(), 1);
+        cluster.assert_all(&["a", "b"]);
+    }
+}
+
+/// Members 2 and 3 go on under the old list after member 1 has crashed during its attempt.
+#[test]
+fn a_crash_during_the_change_never_gives_two_leaders() {
+    for (slow, records) in [1, 2].into_iter().flat_map(|slow| (0..7).map(move |n| (slow, n))) {
+        let mut cluster = serving(3);
+        (1..=3).for_each(|id| cluster.crash(id));
+        cluster.hold_disk(slow);
+        edit(&mut cluster, 1, (1, 2));
+        cluster.restart(2);
+        cluster.run(ms(1_000));
+        (0..records).for_each(|_| cluster.sync_disk(slow, 1));
+        cluster.crash(2);
+        cluster.isolate(1);
+        edit(&mut cluster, 1, (1, 2));
+        [2, 3].into_iter().for_each(|id| cluster.restart(id));
+        settle_with_one_leader(&mut cluster);
+        cluster.heal();
+        (2..=3).for_each(|id| edit(&mut cluster, id, (1, 2)));
+        cluster.settle();
+        assert_eq!(cluster.elect(), 1);
+    }
+}
+
+#[test]
+fn the_voters_of_a_zookeeper_leader_are_remembered() {
+    let mut cluster = super::guarded(3);
+    cluster.restart(1);
+    cluster.setup.guarded = false;
+    assert_eq!(cluster.start_and_elect(&[2, 3]), 3);
+    cluster.setup.guarded = true;
+    edit(&mut cluster, 1, (1, 2));
+    settle_with_one_leader(&mut cluster);
+    assert!(cluster.follows(1, Some(3)));
+}
+
+#[test]
+fn dynamic_reconfiguration_replaces_the_remembered_voters() {
+    let mut cluster = serving(3);
+    cluster.setup.reconfig = true;
+    for id in 1..=3 {
+        cluster.crash(id);
+        cluster.start_and_elect(&[id]);
+    }
+    assert!((1..=3).all(|id| cluster.nodes()[&id].engine.core.ensemble.in_force().is_empty()));
+}

@@ -1,0 +1,114 @@
+//! Changing the voters by editing the configuration files, without `reconfigEnabled`.
+//!
+//! A list of voters counts once a quorum of the previous list has accepted it, never because one
+//! file says so. Members therefore store the lists *in force* along with each epoch:
+//!
+//! 1. A new leader adds the list in its own file to the lists in force. It needs a quorum of each
+//!    of them to promise its epoch and to store its history. Learners store these lists before the
+//!    epoch.
+//! 2. Once the leader is established, only the list in its file is in force. It tells the learners
+//!    with UPTODATE.
+//!
+//! A member that has missed this still needs a quorum of an earlier list to lead. Each such quorum
+//! has a member with the later epoch, whose promise does not count for a leader that is behind it.
+//!
+//! A member that its own file marks as an observer votes for as long as a list in force names it.
+//! If it has the best history, it is elected, synchronizes the others, and then hands over.
+//!
+//! Source: joint consensus, in Ongaro and Ousterhout, "In search of an understandable consensus
+//! algorithm", USENIX ATC 2014. Deviation: in ZooKeeper, each member's own file counts at once.
+
+use crate::core::{Core, tell};
+use crate::ensemble::{node, sid};
+use crate::state::join;
+use base::NodeId;
+use broadcast::Output;
+use sorted::SortedSet;
+use std::fmt;
+use trace::{Ensemble as Event, Notice};
+use wire::quorum::Membership;
+
+/// The voters of a configuration, with their groups and weights. Their addresses are left out, so
+/// that a copy of a data directory never connects to the ensemble that it was copied from.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Voters(Membership);
+
+impl Voters {
+    /// The voters of a configuration; `None` if it has none.
+    pub(crate) fn of(membership: &Membership) -> Option<Voters> {
+        Voters::parse(&describe(membership))
+    }
+
+    /// Reads the ids, separated by commas, and then the lines of groups and weights, separated by
+    /// spaces.
+    pub(crate) fn parse(text: &str) -> Option<Voters> {
+        let mut words = text.split(' ');
+        let servers = words.next()?.split(',').map(|id| format!("server.{id}=unknown:1:2"));
+        let lines: Vec<String> = servers.chain(words.map(str::to_owned)).collect();
+        Membership::of_text(lines.join("\n").as_bytes(), false).map(Voters)
+    }
+
+    pub(crate) fn ids(&self) -> impl Iterator<Item = NodeId> {
+        self.0.voters().map(node)
+    }
+
+    pub(crate) fn contains(&self, member: NodeId) -> bool {
+        self.0.is_voter(sid(member))
+    }
+
+    pub(crate) fn may_lead(&self, member: NodeId) -> bool {
+        self.0.weight(sid(member)) != 0
+    }
+
+    pub(crate) fn is_quorum(&self, members: &SortedSet<NodeId>) -> bool {
+        self.0.is_quorum_where(|id| members.contains(&node(id)))
+    }
+}
+
+impl fmt::Display for Voters {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&describe(&self.0))
+    }
+}
+
+impl Core {
+    /// Stores the lists in force. With dynamic reconfiguration there are none, because the log
+    /// determines the voters.
+    pub(crate) fn take_voters(&mut self, lists: Vec<Voters>, out: &mut Vec<Output>) {
+        let applies = self.keeps_state() && !self.reconfig;
+        self.ensemble.set_in_force(if applies { lists } else { Vec::new() });
+        self.store_state(out);
+    }
+
+    /// Adds the list in this leader's file to the lists in force.
+    pub(crate) fn propose_voters(&mut self, out: &mut Vec<Output>) {
+        let mut lists = self.ensemble.in_force().to_vec();
+        let own = Voters::of(&self.ensemble.committed).filter(|own| !lists.contains(own));
+        lists.extend(own);
+        self.take_voters(lists, out);
+    }
+
+    /// Makes the list in this established leader's file the only one in force.
+    pub(crate) fn commit_voters(&mut self, out: &mut Vec<Output>) {
+        self.take_voters(Voters::of(&self.ensemble.committed).into_iter().collect(), out);
+    }
+
+    /// Logs that the list in this member's file is not the only one in force, if that is so.
+    pub(crate) fn explain_voters(&self, out: &mut Vec<Output>) {
+        for list in self.ensemble.earlier() {
+            let (in_force, file) = (list.to_string(), describe(&self.ensemble.committed));
+            let notice = Notice::MembersDiffer { in_force, file, reason: REASON.to_owned() };
+            tell(Event::Notice(notice), out);
+        }
+    }
+}
+
+fn describe(membership: &Membership) -> String {
+    let text = membership.file_text();
+    let hierarchy = text.lines().filter(|line| !line.starts_with("server."));
+    hierarchy.fold(join(membership.voters()), |text, line| text + " " + line)
+}
+
+const REASON: &str = "a leader with these lines also needs a quorum of the voters in force. Keep \
+                      those running and listed, as observers if they are to leave; if they are \
+                      lost for good, use `quorate recover`";
