@@ -63,6 +63,9 @@ pub(crate) struct Core {
     /// Whether this member has served since it started. Until then, it does not know whether the
     /// entries that it applied at startup are committed.
     pub(crate) has_served: bool,
+    /// The last transactions of which the host has kept a copy: after the first zxid, up to the
+    /// second.
+    pub(crate) kept: Option<(Zxid, Zxid)>,
     /// [`Safeguards::with_empty_vote_guard`].
     pub(crate) guards_empty_vote: bool,
     /// Whether this member abstained from its last election because it has no data. If so, its
@@ -124,6 +127,7 @@ impl Core {
             stored_state,
             founding: Founding { provisional, conflicts, ..Founding::default() },
             has_served: false,
+            kept: None,
             guards_empty_vote,
             has_abstained: false,
             guards_standalone_data,

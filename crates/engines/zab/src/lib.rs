@@ -25,6 +25,7 @@
 
 mod config;
 mod core;
+mod dropped;
 mod election;
 mod engine;
 mod ensemble;
@@ -46,6 +47,7 @@ mod voters;
 mod tests;
 
 pub use config::{CURRENT_EPOCH, Config, Durable, Limits, ReadLogLimit};
+pub use dropped::DROPPED_AFTER;
 pub use engine::Zab;
 pub use identity::ENSEMBLE_ID;
 pub use safeguards::Safeguards;

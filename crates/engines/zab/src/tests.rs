@@ -8,6 +8,7 @@ mod broadcast;
 mod crashes;
 mod defects;
 mod discovery;
+mod dropped;
 mod election;
 mod founding;
 #[expect(clippy::wildcard_enum_match_arm, reason = "it looks at a few of many events")]

@@ -35,6 +35,16 @@ pub enum Notice {
         /// That voter.
         peer: NodeId,
     },
+    /// The member drops transactions that it has applied, because its leader lacks them. It keeps a
+    /// copy.
+    Dropped {
+        /// The last transaction that stays.
+        after: Zxid,
+        /// The last transaction that was applied.
+        last: Zxid,
+        /// Whether the member knows that they were committed. It does not after a restart.
+        committed: bool,
+    },
     /// Another member has a different value for a setting that should be the same on all members.
     SettingDiffers {
         /// The other member.
@@ -74,6 +84,7 @@ impl Notice {
             Notice::Identified { .. } | Notice::VoteRestored => Level::Info,
             Notice::Diverged { .. } | Notice::FoundedWithout { .. } => Level::Error,
             Notice::VoteSuspended { .. }
+            | Notice::Dropped { .. }
             | Notice::SettingDiffers { .. }
             | Notice::MembersDiffer { .. }
             | Notice::WriteRefused { .. } => Level::Warn,
@@ -98,6 +109,11 @@ impl Notice {
                  out of their data directories, and start them again. To keep the founders' data, \
                  do that with the voter instead"
             }
+            Notice::Dropped { .. } => {
+                "this member drops transactions that its leader lacks, and keeps a copy in \
+                 version-2.dropped.*. They may be acknowledged writes if other members have lost \
+                 data or were restored from copies"
+            }
             Notice::SettingDiffers { .. } => "a setting differs between members",
             Notice::MembersDiffer { .. } => "the server lines are not in effect yet",
             Notice::WriteRefused { .. } => "a write exceeds a limit",
@@ -111,6 +127,9 @@ impl Notice {
             Notice::VoteRestored => Ok(()),
             Notice::Diverged { zxid } => write!(f, " zxid={zxid}"),
             Notice::FoundedWithout { peer } => write!(f, " peer={}", peer.0),
+            Notice::Dropped { after, last, committed } => {
+                write!(f, " after={after} last={last} known_committed={committed}")
+            }
             Notice::SettingDiffers { peer, name, ours, theirs } => {
                 write!(f, " peer={} setting={name} here={ours:?} there={theirs:?}", peer.0)
             }

@@ -16,6 +16,7 @@
 mod directories;
 mod disk;
 mod diverged;
+mod dropped;
 mod epoch;
 mod error;
 pub mod journal;
@@ -36,6 +37,7 @@ mod testing;
 pub use directories::make_dir;
 pub use disk::{Disk, DiskFile, Entry};
 pub use diverged::{DIVERGED, diverged_text, set_diverged_aside};
+pub use dropped::keep_dropped;
 pub use epoch::{
     CURRENT_EPOCH, Epochs, highest_epoch, load_epochs, read_myid, read_number, read_text,
     write_bytes, write_number, write_text,

@@ -122,6 +122,7 @@ impl Learning {
             PacketKind::Snap => {
                 self.method = SyncMethod::Snap;
                 self.stage = Stage::Fetching;
+                core.keep_replaced(self.epoch, packet.data, out);
                 let rest = self.inbound.take_rest();
                 out.push(Output::FetchSnapshot { link: self.link, at, rest });
             }
@@ -156,6 +157,7 @@ impl Learning {
         }
         self.method = SyncMethod::Trunc;
         self.stage = Stage::Syncing;
+        core.keep_dropped(to, out);
         if core.history.truncate(to, out) {
             self.stage = Stage::Resetting;
             out.push(Output::ResetTo { at: to });

@@ -5,7 +5,7 @@
 
 use super::{JournalFiles, Performed};
 use crate::Output;
-use base::Lsn;
+use base::{Lsn, Zxid};
 use storage::{Disk, Error, TxnLog, write_number};
 
 /// The transaction log, and the other files of an ensemble member.
@@ -44,6 +44,12 @@ impl<D: Disk> Txns<D> {
                 // reload that follows then reports the problem.
                 log.truncate(&files.dirs, to, files.read).map(|_| ())
             }),
+            Output::Register { lsn, name: zab::DROPPED_AFTER, value } => {
+                self.rarely(lsn, |log, files| {
+                    log.commit()?;
+                    storage::keep_dropped(&files.disk, &files.dirs, Zxid(value), files.read)
+                })
+            }
             Output::Register { lsn, name, value } => self.rarely(lsn, |log, files| {
                 log.commit()?;
                 write_number(&files.disk, &files.dirs.snapshots().join(name), value)?;

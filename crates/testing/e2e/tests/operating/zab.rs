@@ -83,6 +83,30 @@ fn the_file_initialize_lets_an_empty_member_vote() -> Result<()> {
 }
 
 #[test]
+fn a_member_keeps_a_copy_of_the_writes_that_its_leader_lacks() -> Result<()> {
+    let mut ensemble = with_a_lagging_and_an_empty_member()?;
+    fs::write(ensemble.data_directory(1).join("initialize"), "")?;
+    [0, 1].into_iter().try_for_each(|n| ensemble.start(n))?;
+    ensemble.wait_for_all()?;
+    create(ensemble.address(0), "/later")?;
+    ensemble.start_all()?;
+    ensemble.wait_for_log(2, "keeps a copy in version-2.dropped")?;
+    let mut shown = Vec::new();
+    for dir in fs::read_dir(ensemble.data_directory(2))? {
+        let dir = dir?.path();
+        if dir.to_string_lossy().contains("version-2.dropped.") {
+            for file in fs::read_dir(dir)? {
+                let mut inspect = e2e::servers::ours("inspect")?;
+                shown.extend(inspect.arg("log").arg(file?.path()).output()?.stdout);
+            }
+        }
+    }
+    let shown = String::from_utf8(shown)?;
+    ensure!(shown.contains("/late") && !shown.contains("/early"), "{shown}");
+    Ok(())
+}
+
+#[test]
 fn members_that_were_emptied_one_after_the_other_vote_again() -> Result<()> {
     let mut ensemble = prepared(3)?;
     ensemble.start_led_by_last_voter()?;

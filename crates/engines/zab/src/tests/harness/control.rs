@@ -191,8 +191,12 @@ impl Cluster {
 
     /// The durable entries, as text.
     pub(in crate::tests) fn on_disk(&self, id: u64) -> Vec<String> {
-        let texts = self.disks[&id].entries.iter();
-        texts.map(|(_, item)| String::from_utf8_lossy(item).into_owned()).collect()
+        texts(&self.disks[&id].entries)
+    }
+
+    /// The entries of which the member has kept a copy before it dropped them, as text.
+    pub(in crate::tests) fn dropped(&self, id: u64) -> Vec<String> {
+        texts(&self.disks[&id].dropped)
     }
 
     /// The epochs on the disk: promised and installed.
@@ -298,4 +302,8 @@ impl Cluster {
             Some(_) | None => {}
         }
     }
+}
+
+fn texts(entries: &[(Zxid, Item)]) -> Vec<String> {
+    entries.iter().map(|(_, item)| String::from_utf8_lossy(item).into_owned()).collect()
 }

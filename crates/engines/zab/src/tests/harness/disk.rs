@@ -21,6 +21,8 @@ pub(super) struct Disk {
     pub(super) snapshot: Zxid,
     pub(super) registers: SortedMap<&'static str, i64>,
     texts: SortedMap<&'static str, String>,
+    /// The copies of entries that the member was about to drop.
+    pub(super) dropped: Vec<(Zxid, Item)>,
     /// The version of the configuration in the service's state.
     pub(super) shown_configuration: i64,
     /// Whether the previous disk was lost, and the member has not installed an epoch since.
@@ -95,6 +97,9 @@ impl Disk {
                 }
             }
             Record::Truncate { to } => self.entries.retain(|(at, _)| *at <= to),
+            Record::Register { name: crate::DROPPED_AFTER, value } => {
+                self.dropped.extend(self.entries.iter().filter(|(at, _)| at.0 > value).cloned());
+            }
             Record::Register { name, value } => {
                 let before = self.registers.insert(name, value).unwrap_or_default();
                 self.lost &= name != CURRENT_EPOCH;
