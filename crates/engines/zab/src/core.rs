@@ -15,7 +15,7 @@ use broadcast::{Addresses, LinkId, Output, Record};
 use sorted::SortedSet;
 use std::collections::VecDeque;
 use std::time::Duration;
-use trace::Event;
+use trace::{Event, Notice};
 use wire::quorum::Address;
 
 /// The part of a member's state that is kept when its role changes between looking, leading and
@@ -209,6 +209,12 @@ impl Core {
         (self.current_epoch, self.is_lost, self.has_abstained) = (epoch, false, false);
         let record = Record::Register { name: CURRENT_EPOCH, value: epoch };
         self.history.persist(record, out)
+    }
+
+    /// Logs that the synchronization with this member has taken longer than `initLimit`.
+    pub(crate) fn transfer_timed_out(&self, peer: NodeId, out: &mut Vec<Output>) {
+        let notice = Notice::TransferTimedOut { peer, limit_ms: millis(self.limits.init_time()) };
+        tell(trace::Ensemble::Notice(notice), out);
     }
 
     /// The key by which votes rank this member's history: the current epoch, then the last zxid.

@@ -291,6 +291,11 @@ impl Learning {
         now: Time,
         out: &mut Vec<Output>,
     ) -> Result<(), Lost> {
+        // The leader may be a ZooKeeper server, which does not say why it has given up.
+        let is_syncing = self.method().is_some() && !self.is_active();
+        if is_syncing && now.since(self.began) >= core.limits.init_time() {
+            core.transfer_timed_out(self.master, out);
+        }
         if self.stage == Stage::Dialling && !self.masters.is_empty() {
             self.heard = now;
             return self.call(core, out);

@@ -45,6 +45,13 @@ pub enum Notice {
         /// Whether the member knows that they were committed. It does not after a restart.
         committed: bool,
     },
+    /// A state transfer was given up because it took longer than `initLimit`.
+    TransferTimedOut {
+        /// The member at the other end of the transfer.
+        peer: NodeId,
+        /// The limit, in milliseconds.
+        limit_ms: u64,
+    },
     /// Another member has a different value for a setting that should be the same on all members.
     SettingDiffers {
         /// The other member.
@@ -85,6 +92,7 @@ impl Notice {
             Notice::Diverged { .. } | Notice::FoundedWithout { .. } => Level::Error,
             Notice::VoteSuspended { .. }
             | Notice::Dropped { .. }
+            | Notice::TransferTimedOut { .. }
             | Notice::SettingDiffers { .. }
             | Notice::MembersDiffer { .. }
             | Notice::WriteRefused { .. } => Level::Warn,
@@ -114,6 +122,10 @@ impl Notice {
                  version-2.dropped.*. They may be acknowledged writes if other members have lost \
                  data or were restored from copies"
             }
+            Notice::TransferTimedOut { .. } => {
+                "a state transfer did not finish within initLimit, and starts over. If this \
+                 repeats, raise initLimit on all members"
+            }
             Notice::SettingDiffers { .. } => "a setting differs between members",
             Notice::MembersDiffer { .. } => "the server lines are not in effect yet",
             Notice::WriteRefused { .. } => "a write exceeds a limit",
@@ -129,6 +141,9 @@ impl Notice {
             Notice::FoundedWithout { peer } => write!(f, " peer={}", peer.0),
             Notice::Dropped { after, last, committed } => {
                 write!(f, " after={after} last={last} known_committed={committed}")
+            }
+            Notice::TransferTimedOut { peer, limit_ms } => {
+                write!(f, " peer={} limit_ms={limit_ms}", peer.0)
             }
             Notice::SettingDiffers { peer, name, ours, theirs } => {
                 write!(f, " peer={} setting={name} here={ours:?} there={theirs:?}", peer.0)

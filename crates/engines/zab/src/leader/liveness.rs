@@ -31,6 +31,7 @@ impl Leading {
             self.listen(core, out);
         }
         if self.phase != Phase::Broadcast && self.until <= now {
+            self.learners.values().for_each(|learner| learner.timed_out(core, out));
             return Err(match self.phase {
                 Phase::Discovery => "no quorum connected in time".to_owned(),
                 Phase::Promising(_) => "no quorum promised the epoch in time".to_owned(),
@@ -91,6 +92,7 @@ impl Leading {
     fn drop_silent(&mut self, core: &Core, now: Time, out: &mut Vec<Output>) -> Result<(), Lost> {
         for (link, silence) in silent(core, &self.learners, now) {
             let reason = format!("no message from the learner for {} ms", silence.as_millis());
+            self.learners[&link].timed_out(core, out);
             self.drop_learner(core, link, reason, out)?;
         }
         Ok(())

@@ -89,6 +89,13 @@ impl Learner {
         self.stage >= Stage::Synced
     }
 
+    /// Warns if the learner is given up while it receives or stores the history.
+    pub(crate) fn timed_out(&self, core: &Core, out: &mut Vec<Output>) {
+        if self.stage == Stage::Synced {
+            core.transfer_timed_out(self.node, out);
+        }
+    }
+
     /// Whether the learner's acknowledgements count toward quorums: it is a follower that has the
     /// initial history.
     pub(crate) fn counts(&self) -> bool {

@@ -165,6 +165,7 @@ impl ObserverMaster {
     fn drop_silent(&mut self, core: &Core, now: Time, out: &mut Vec<Output>) {
         for (link, silence) in silent(core, &self.observers, now) {
             let reason = format!("no message from the observer for {} ms", silence.as_millis());
+            self.observers[&link].timed_out(core, out);
             self.close(link, reason, out);
         }
     }

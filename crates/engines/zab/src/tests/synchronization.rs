@@ -307,3 +307,24 @@ fn a_former_leader_without_proposals_is_not_ahead_and_gets_a_difference() {
     assert_eq!(heard, kinds.into_iter().zip([at(3, 0), at(1, 1), at(3, 0)]).collect::<Vec<_>>());
     assert_eq!(cluster.lost(3), [""; 0]);
 }
+
+#[test]
+fn both_ends_warn_of_a_transfer_that_outlasts_the_limit() {
+    const WARNING: &str = "a state transfer did not finish within initLimit";
+    for is_established in [true, false] {
+        let mut cluster = Cluster::elected_with(3, 0, |setup| setup.limits.force_snapshot = true);
+        cluster.propose(3, &["a"]);
+        cluster.crash(1);
+        if !is_established {
+            cluster.crash(2);
+        }
+        cluster.hold_disk(1);
+        cluster.restart(1);
+        cluster.run(ms(1_000));
+        if !is_established {
+            cluster.sync_disk(1, 1); // the new promise, but not the snapshot
+        }
+        cluster.settle();
+        assert_eq!((cluster.count(3, WARNING), cluster.count(1, WARNING)), (1, 1));
+    }
+}
