@@ -1,8 +1,9 @@
 //! Scaling by editing configuration files, as a Helm chart does: the operator starts or stops
 //! voters, writes the new server lines into all files, and restarts the other members.
 //!
-//! The operator follows the runbook: it removes fewer than half of the voters, and starts no edit
-//! before the previous one is in effect. Any other fault may happen meanwhile.
+//! The operator follows the runbook: it stops fewer than half of the voters, and starts no edit
+//! before the previous one is in effect. With ZAB it may also mark all but two voters as observers.
+//! Any other fault may happen meanwhile.
 
 use crate::ensemble::Engine;
 use crate::events::{Event, World};
@@ -39,12 +40,18 @@ impl World {
             return false;
         }
         let (before, Files { mut setup, mut edits }) = (files.setup.clone(), files.clone());
-        let grows = !setup.spares.is_empty() && (setup.voters.len() < 3 || self.rng.one_in(2));
-        let Setup { voters, spares, .. } = &mut setup;
-        let most = ((voters.len() - 1) / 2).max(usize::from(grows)).min(STEP_MAX);
-        let (from, to) = if grows { (spares, voters) } else { (voters, spares) };
-        for _ in 0..self.rng.between(most.min(1) as u64, most.min(from.len()) as u64) {
-            to.push(from.remove(self.rng.below(from.len() as u64) as usize));
+        let is_zab = ensemble.engine == Engine::Zab;
+        if is_zab && setup.voters.len() > 2 && self.rng.one_in(3) {
+            setup.observers.extend(setup.voters.split_off(2));
+        } else {
+            let grows = !setup.spares.is_empty() && (setup.voters.len() < 3 || self.rng.one_in(2));
+            let Setup { voters, spares, .. } = &mut setup;
+            let growth = if is_zab { STEP_MAX } else { 1 };
+            let most = ((voters.len() - 1) / 2).max(if grows { growth } else { 0 }).min(STEP_MAX);
+            let (from, to) = if grows { (spares, voters) } else { (voters, spares) };
+            for _ in 0..self.rng.between(most.min(1) as u64, most.min(from.len()) as u64) {
+                to.push(from.remove(self.rng.below(from.len() as u64) as usize));
+            }
         }
         setup.voters.stable_sort();
         self.show(|| format!("the files list the voters {:?}", setup.voters));

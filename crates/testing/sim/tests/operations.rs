@@ -63,6 +63,17 @@ fn every_engine_follows_edited_server_lines() {
 
 #[test]
 #[ignore = "long"]
+fn zab_keeps_one_history_when_most_voters_become_observers() {
+    let reached = with_only((EngineKind::Zab, 40), Fault::EditMembers, 1, |options| {
+        if let Some(ensemble) = &mut options.ensemble {
+            ensemble.setup.spares.clear();
+        }
+    });
+    assert!(reached.faults[&Fault::EditMembers] >= 20, "{reached}");
+}
+
+#[test]
+#[ignore = "long"]
 fn a_follower_whose_tree_differs_stops_serving_and_resynchronizes() {
     let reached = with_only((EngineKind::Zab, 12), Fault::Diverge, 2, |_| {});
     assert!(reached.replaced_disks >= 8, "{reached}");
