@@ -17,7 +17,7 @@ mod transcript;
 pub(super) use peer::packet;
 pub(super) use sim_kit::cluster::{Harness, item};
 
-use crate::{Config, Limits, Marks, Zab};
+use crate::{Config, EnsembleState, Limits, Marks, Zab};
 use base::{Lsn, Machine, NodeId, Time, Zxid};
 use broadcast::{Channel, Context, Input, Item, LinkId, Output};
 use disk::Disk;
@@ -37,6 +37,8 @@ pub(super) struct Setup {
     pub(super) reconfig: bool,
     /// Whether members have the safeguards against operators' mistakes.
     pub(super) guarded: bool,
+    /// Whether guarded members store the voters in force. Earlier releases do not.
+    pub(super) keeps_state: bool,
     pub(super) observer_port: Option<u16>,
     pub(super) limits: Limits,
 }
@@ -139,6 +141,7 @@ impl Cluster {
                 membership: membership(text),
                 reconfig: false,
                 guarded: false,
+                keeps_state: true,
                 observer_port: None,
                 limits: Limits::default(),
             },
@@ -171,7 +174,11 @@ impl Cluster {
         let disk = self.disks.entry(id).or_default();
         let durable = disk.recover();
         let state = disk.entries.clone();
-        let safeguards = disk.safeguards(self.setup.guarded.then_some(id * 1000 + self.now.0));
+        let mut safeguards = disk.safeguards(self.setup.guarded.then_some(id * 1000 + self.now.0));
+        if self.setup.keeps_state {
+            let stored = EnsembleState::parse(disk.ensemble_state()).expect("a good text");
+            safeguards = safeguards.with_ensemble_state(stored);
+        }
         let config = Config {
             me: NodeId(id),
             committed: disk.committed(&self.setup.membership),

@@ -93,8 +93,10 @@ fn standalone_data_founds_an_ensemble_with_empty_members() {
 /// highest id first.
 #[test]
 fn growing_by_edited_files_never_gives_two_leaders() {
-    for (size, downtime) in [(5, 0), (5, 5_000), (7, 0), (7, 5_000)] {
+    let cases = [(5, 0), (5, 5_000), (7, 0), (7, 5_000)].into_iter();
+    for ((size, downtime), keeps_state) in cases.flat_map(|case| [(case, true), (case, false)]) {
         let mut cluster = serving(3);
+        cluster.setup.keeps_state = keeps_state;
         (4..=size).for_each(|id| edit(&mut cluster, id, size));
         settle_with_one_leader(&mut cluster);
         let mut written = vec!["a"];

@@ -2,7 +2,7 @@
 
 use super::membership;
 use crate::config::{ACCEPTED_EPOCH, CURRENT_EPOCH};
-use crate::{Durable, ENSEMBLE_ID, ENSEMBLE_STATE, EnsembleState, Safeguards};
+use crate::{Durable, ENSEMBLE_ID, ENSEMBLE_STATE, Safeguards};
 use base::{Lsn, Zxid};
 use broadcast::{Input, Item, LinkId, Record};
 use sim_kit::disk::WriteBuffer;
@@ -150,13 +150,13 @@ impl Disk {
         }
     }
 
-    /// The member's safeguards. All are enabled if random bits for an identity are given.
+    /// The member's safeguards. Those against operators' mistakes are enabled if random bits for an
+    /// identity are given.
     pub(super) fn safeguards(&self, random: Option<u64>) -> Safeguards {
         let safeguards = Safeguards::default().with_shown_configuration(self.shown());
         let Some(random) = random else { return safeguards };
         let safeguards = safeguards.with_identity(self.register(ENSEMBLE_ID), random);
-        let state = EnsembleState::parse(self.ensemble_state()).expect("a good text");
-        safeguards.with_ensemble_state(state).with_empty_vote_guard().with_standalone_data_guard()
+        safeguards.with_empty_vote_guard().with_standalone_data_guard()
     }
 
     pub(super) fn ensemble_state(&self) -> &str {
