@@ -192,6 +192,26 @@ fn founders_stay_stopped_until_a_late_voter_of_the_first_epoch_is_empty() -> Res
 }
 
 #[test]
+fn with_never_only_init_founds_an_ensemble_and_empty_members_wait_for_a_survivor() -> Result<()> {
+    let mut ensemble = prepared(3)?;
+    (0..3).for_each(|n| ensemble.configure(n, "quorate.bootstrap=never"));
+    (0..3).try_for_each(|n| ensemble.start(n))?;
+    thread::sleep(OBSERVATION_TIME);
+    ensure!(ensemble.leader().is_none(), "a member leads without the permission");
+    let file = ensemble.data_directory(0).with_extension("cfg");
+    ensure!(e2e::servers::ours("init")?.arg(file).output()?.status.success());
+    ensemble.wait_for_all()?;
+    create(ensemble.address(0), "/kept")?;
+    (0..3).try_for_each(|n| ensemble.stop(n))?;
+    [1, 2].into_iter().try_for_each(|n| ensemble.replace_disk(n))?;
+    [1, 2].into_iter().try_for_each(|n| ensemble.start(n))?;
+    thread::sleep(OBSERVATION_TIME);
+    ensure!(ensemble.leader().is_none(), "an empty member leads");
+    ensemble.start_all()?;
+    ensemble.all_have(&["/kept"])
+}
+
+#[test]
 fn shrinking_to_the_member_that_restarts_first_keeps_one_leader() -> Result<()> {
     let mut ensemble = prepared(3)?;
     ensemble.start_led_by_last_voter()?;
