@@ -1,6 +1,7 @@
 //! The state that all roles of a member share.
 
 use crate::config::{ACCEPTED_EPOCH, CURRENT_EPOCH, Config, Durable, Limits};
+use crate::dropped::Dropped;
 use crate::election::{OtherFiles, Settings, Vote};
 use crate::ensemble::Ensemble;
 use crate::founding::Founding;
@@ -63,9 +64,7 @@ pub(crate) struct Core {
     /// Whether this member has served since it started. Until then, it does not know whether the
     /// entries that it applied at startup are committed.
     pub(crate) has_served: bool,
-    /// The last transactions of which the host has kept a copy: after the first zxid, up to the
-    /// second.
-    pub(crate) kept: Option<(Zxid, Zxid)>,
+    pub(crate) dropped: Dropped,
     /// [`Safeguards::with_empty_vote_guard`].
     pub(crate) guards_empty_vote: bool,
     /// Whether this member abstained from its last election because it has no data. If so, its
@@ -95,7 +94,7 @@ impl Core {
         let Safeguards { shown, identity, state, guards_empty_vote, guards_standalone_data } =
             safeguards;
         let stored_state = state.filter(|_| identity.is_some());
-        let EnsembleState { voters, provisional, conflicts } =
+        let EnsembleState { voters, provisional, conflicts, starts } =
             stored_state.clone().unwrap_or_default();
         let Config { me, committed, last_seen, .. } = config;
         let Config { reconfig, multi_address, listen_on_all, observer_port, limits, .. } = config;
@@ -127,7 +126,7 @@ impl Core {
             stored_state,
             founding: Founding { provisional, conflicts, ..Founding::default() },
             has_served: false,
-            kept: None,
+            dropped: Dropped::new(starts),
             guards_empty_vote,
             has_abstained: false,
             guards_standalone_data,

@@ -5,12 +5,12 @@
 //! its whole log at startup. But if other members have lost data, they may be the only copy of
 //! acknowledged writes. A member that has restarted cannot tell the difference.
 //!
-//! TRUNC says where the histories part, and SNAP does not. A leader therefore adds that zxid to
-//! SNAP if its entries in memory show it. Otherwise the learner goes by the end of the history with
-//! which the leader was elected. Deviation: ZooKeeper drops the transactions without a trace.
+//! TRUNC says where the histories part, and SNAP does not. Members therefore remember where their
+//! history has moved on to each recent epoch, and the leader reports that with LEADERINFO. The end
+//! of the history with which the leader was elected shows the same for the leader's own epoch.
+//! Deviation: ZooKeeper drops the transactions without a trace.
 
 use crate::core::{Core, tell};
-use crate::suffix;
 use base::Zxid;
 use broadcast::{Output, Record};
 use trace::{Ensemble as Event, Notice};
@@ -20,6 +20,30 @@ use trace::{Ensemble as Event, Notice};
 /// [`Safeguards::with_ensemble_state`](crate::Safeguards::with_ensemble_state) sets it.
 pub const DROPPED_AFTER: &str = "droppedAfter";
 
+/// What a member needs to notice that it drops transactions.
+#[derive(Clone, Debug, Default, Hash)]
+pub(crate) struct Dropped {
+    /// The starts of recent epochs, oldest first. Some may be missing.
+    pub(crate) starts: Vec<EpochStart>,
+    is_unstored: bool,
+    /// The last transactions of which the host has kept a copy: after the first zxid, up to the
+    /// second.
+    kept: Option<(Zxid, Zxid)>,
+}
+
+impl Dropped {
+    pub(crate) fn new(starts: Vec<EpochStart>) -> Dropped {
+        Dropped { starts, ..Dropped::default() }
+    }
+}
+
+/// An epoch of a history. The history has no entry between the zxid `after` and that epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct EpochStart {
+    pub(crate) epoch: i64,
+    pub(crate) after: Zxid,
+}
+
 impl Core {
     /// Has the host keep the applied transactions after this zxid, if there are any. Call it before
     /// they are truncated or replaced.
@@ -27,33 +51,53 @@ impl Core {
         let last = self.history.committed().min(self.history.last_entry());
         let drops = self.keeps_state() && self.has_entries() && after < last && last.counter() > 0;
         // A snapshot transfer may fail and be repeated many times.
-        if !drops || self.kept.replace((after, last)) == Some((after, last)) {
+        if !drops || self.dropped.kept.replace((after, last)) == Some((after, last)) {
             return;
         }
         self.history.persist(Record::Register { name: DROPPED_AFTER, value: after.0 }, out);
         tell(Event::Notice(Notice::Dropped { after, last, committed: self.has_served }), out);
     }
 
-    /// As [`Core::keep_dropped`], before the snapshot of the leader of `epoch`. `data` is that of
-    /// the SNAP packet.
-    pub(crate) fn keep_replaced(&mut self, epoch: i64, data: Option<&[u8]>, out: &mut Vec<Output>) {
-        let told = data.and_then(|data| suffix::split(data, MARKER)?.1.parse().ok()).map(Zxid);
-        let is_older = i64::from(self.history.last().epoch()) < epoch;
-        if let Some(after) = told.or(is_older.then_some(self.elected.zxid)) {
-            self.keep_dropped(after, out);
+    /// As [`Core::keep_dropped`], before the snapshot of the leader of `epoch`, who has reported
+    /// these starts.
+    pub(crate) fn keep_replaced(
+        &mut self,
+        epoch: i64,
+        starts: &[EpochStart],
+        out: &mut Vec<Output>,
+    ) {
+        let own = i64::from(self.history.last().epoch());
+        let latest = EpochStart { epoch, after: self.elected.zxid };
+        if let Some(next) = starts.iter().chain([&latest]).find(|start| start.epoch > own) {
+            self.keep_dropped(next.after, out);
         }
     }
 
-    /// The data of SNAP for a learner whose history ends at `end`: the last zxid that both have, if
-    /// this member's history is known to lack `end`.
-    pub(crate) fn snap_data(&self, end: Zxid) -> Option<Vec<u8>> {
-        let entries = self.history.entries().iter().map(|entry| entry.at);
-        let common = std::iter::once(self.history.before()).chain(entries).rfind(|at| *at <= end);
-        let common = common.filter(|common| *common < end && self.keeps_state())?;
-        let mut data = Vec::new();
-        suffix::put(&mut data, MARKER, &common.0.to_string());
-        Some(data)
+    /// Remembers that this established leader's epoch follows its present history.
+    pub(crate) fn note_epoch_start(&mut self, epoch: i64) {
+        let after = self.history.last_entry();
+        let mut starts = std::mem::take(&mut self.dropped.starts);
+        starts.retain(|start| start.after < after);
+        starts.push(EpochStart { epoch, after });
+        self.take_epoch_starts(starts);
+    }
+
+    /// Adopts the starts of an established leader's history.
+    pub(crate) fn take_epoch_starts(&mut self, mut starts: Vec<EpochStart>) {
+        if self.keeps_state() {
+            starts.drain(..starts.len().saturating_sub(STARTS_MAX));
+            (self.dropped.starts, self.dropped.is_unstored) = (starts, true);
+        }
+    }
+
+    /// Persists the starts if they have changed. This is done with the first ping of an epoch, so
+    /// that the write does not delay a failover.
+    pub(crate) fn store_epoch_starts(&mut self, out: &mut Vec<Output>) {
+        if std::mem::take(&mut self.dropped.is_unstored) {
+            self.store_state(out);
+        }
     }
 }
 
-const MARKER: [u8; 4] = *b"\xf5QDR";
+/// The number of epochs whose start is remembered. Epochs without entries do not count.
+const STARTS_MAX: usize = 32;

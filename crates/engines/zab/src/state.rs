@@ -3,15 +3,17 @@
 //! Both forms consist of `name=value` lines, and unknown names are ignored:
 //!
 //! ```text
-//! voters=1,2,3      a voter list in force; there are several during a change (`voters`)
-//! provisional=2,3   the ensemble is provisional, and these voters have joined (`founding`)
-//! conflicts=1       these voters have another history, so this member does not serve
-//! epoch=4           only in messages: the sender's current epoch
-//! entries=true      only in messages: whether the sender's history has entries
+//! voters=1,2,3        a voter list in force; there are several during a change (`voters`)
+//! provisional=2,3     the ensemble is provisional, and these voters have joined (`founding`)
+//! conflicts=1         these voters have another history, so this member does not serve
+//! start=4,30000002a   epoch 4 follows this zxid; both are hexadecimal (`dropped`)
+//! epoch=4             only in messages: the sender's current epoch
+//! entries=true        only in messages: whether the sender's history has entries
 //! ```
 //! In a message, the lines are a suffix that precedes the settings and the identity.
 
 use crate::core::Core;
+use crate::dropped::EpochStart;
 use crate::identity::Identity;
 use crate::suffix;
 use crate::voters::Voters;
@@ -24,13 +26,14 @@ use std::fmt;
 /// with the epochs, because it describes the same history.
 pub const ENSEMBLE_STATE: &str = "ensembleState";
 
-/// The voters under which a member last served, and whether its ensemble is provisional. The
-/// default is the state of a member that has stored none.
+/// The voters under which a member last served, whether its ensemble is provisional, and where its
+/// recent epochs began. The default is the state of a member that has stored none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct EnsembleState {
     pub(crate) voters: Vec<Voters>,
     pub(crate) provisional: Option<SortedSet<NodeId>>,
     pub(crate) conflicts: SortedSet<NodeId>,
+    pub(crate) starts: Vec<EpochStart>,
 }
 
 impl EnsembleState {
@@ -43,6 +46,7 @@ impl EnsembleState {
                 ("voters", list) => state.voters.push(Voters::parse(list)?),
                 ("provisional", ids) => state.provisional = Some(parse_ids(ids)?),
                 ("conflicts", ids) => state.conflicts = parse_ids(ids)?,
+                ("start", start) => state.starts.push(parse_start(start)?),
                 _ => {}
             }
         }
@@ -61,6 +65,9 @@ impl fmt::Display for EnsembleState {
         }
         if !self.conflicts.is_empty() {
             writeln!(f, "conflicts={}", ids(&self.conflicts))?;
+        }
+        for EpochStart { epoch, after } in &self.starts {
+            writeln!(f, "start={epoch:x},{:x}", after.0)?;
         }
         Ok(())
     }
@@ -145,6 +152,7 @@ impl Core {
             voters: self.ensemble.in_force().to_vec(),
             provisional: self.founding.provisional.clone(),
             conflicts: self.founding.conflicts.clone(),
+            starts: self.dropped.starts.clone(),
         }
     }
 }
@@ -158,6 +166,12 @@ fn parse_ids(text: &str) -> Option<SortedSet<NodeId>> {
     text.split(',').map(|id| id.parse().ok().map(NodeId)).collect()
 }
 
+fn parse_start(text: &str) -> Option<EpochStart> {
+    let number = |text| u64::from_str_radix(text, 16).ok().map(u64::cast_signed);
+    let (epoch, after) = text.split_once(',')?;
+    Some(EpochStart { epoch: number(epoch)?, after: Zxid(number(after)?) })
+}
+
 const MARKER: [u8; 4] = *b"\xf5QES";
 
 #[cfg(test)]
@@ -167,7 +181,7 @@ mod tests {
     #[test]
     fn a_state_is_read_back_and_a_damaged_one_is_refused() {
         let text = "voters=1,2,3\nvoters=1,2 group.1=1:2 weight.1=3 weight.2=1\nprovisional=2,3\n\
-                    conflicts=1\n";
+                    conflicts=1\nstart=a,30000002a\n";
         let state = EnsembleState::parse(&format!("{text}later=1\n")).expect("a good text");
         assert_eq!(state.to_string(), text);
         for bad in ["voters", "voters=", "voters=1,x", "voters=1,2 group.1=1", "provisional=-"] {

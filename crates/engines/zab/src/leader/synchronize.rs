@@ -153,6 +153,7 @@ impl Leading {
             self.successor = (designated != core.me).then_some(designated);
         }
         core.commit_voters(out);
+        core.note_epoch_start(self.epoch);
         core.has_served = true;
         self.announced.clone_from(&core.founding.provisional);
         let supporters = self.installed.iter().copied().collect();
@@ -278,7 +279,7 @@ impl Learner {
                 // rest are sent after it. The snapshot's zxid must belong to a real entry, not to
                 // the start of an epoch, so that other members can compare it with their histories.
                 let at = last.min(applied(core)).min(core.history.last_entry());
-                put_packet(&mut frame, PacketKind::Snap, at.0, core.snap_data(p).as_deref());
+                put_packet(&mut frame, PacketKind::Snap, at.0, None);
                 let frame = std::mem::take(&mut frame).into();
                 out.push(Output::Send { link, frame, after: Lsn::ZERO });
                 out.push(Output::SendSnapshot { link });

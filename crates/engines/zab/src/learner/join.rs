@@ -122,7 +122,8 @@ impl Learning {
             PacketKind::Snap => {
                 self.method = SyncMethod::Snap;
                 self.stage = Stage::Fetching;
-                core.keep_replaced(self.epoch, packet.data, out);
+                let starts = self.state.as_ref().map_or(&[][..], |state| &state.starts);
+                core.keep_replaced(self.epoch, starts, out);
                 let rest = self.inbound.take_rest();
                 out.push(Output::FetchSnapshot { link: self.link, at, rest });
             }
@@ -356,7 +357,9 @@ impl Learning {
         let state = report.and_then(|report| report.state);
         core.take_founding(state.as_ref(), out);
         let named = self.voters.take().into_iter().collect();
-        core.take_voters(state.map_or(named, |state| state.voters), out);
+        let (voters, starts) = state.map_or((named, Vec::new()), |it| (it.voters, it.starts));
+        core.take_voters(voters, out);
+        core.take_epoch_starts(starts);
     }
 
     /// Handles UPTODATE: the leader is established, so its whole history is committed.

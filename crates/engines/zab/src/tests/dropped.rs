@@ -5,9 +5,9 @@ use super::serving;
 
 const DROPS: &str = "this member drops transactions";
 
-/// Member 3 has "a" and "lost", and is cut off. Member 2 has lost its disk, and has elected member
-/// 1, which lacks "lost". They have written `written`.
-fn outvoted(written: &[&str]) -> Cluster {
+/// Member 3 has "a" and "lost", and is cut off. Member 2 is an old copy, and has elected member 1,
+/// which lacks "lost". They have written `written`, and keep their state or not.
+fn outvoted(written: &[&str], keeps_state: bool) -> Cluster {
     let mut cluster = serving(3);
     cluster.crash(1);
     cluster.propose(3, &["lost"]);
@@ -15,12 +15,13 @@ fn outvoted(written: &[&str]) -> Cluster {
     cluster.replace_disk(2);
     cluster.part(1, 3);
     cluster.forget_order();
+    cluster.setup.keeps_state = keeps_state;
     cluster.restart(1);
-    cluster.setup.guarded = false;
+    cluster.prepare_disk(2, (1, 1), &[]);
     cluster.restart(2);
-    cluster.setup.guarded = true;
     assert_eq!(cluster.elect_among(&[1, 2]), 1);
     cluster.propose(1, written);
+    cluster.settle();
     cluster
 }
 
@@ -28,7 +29,7 @@ fn outvoted(written: &[&str]) -> Cluster {
 fn applied_entries_are_kept_before_a_truncation_or_a_snapshot() {
     for written in [&[][..], &["b"]] {
         for restarted in [&[][..], &[3], &[2, 1], &[2, 1, 3]] {
-            let mut cluster = outvoted(written);
+            let mut cluster = outvoted(written, true);
             for id in restarted {
                 cluster.crash(*id);
                 cluster.restart(*id);
@@ -44,8 +45,8 @@ fn applied_entries_are_kept_before_a_truncation_or_a_snapshot() {
 }
 
 #[test]
-fn applied_entries_are_kept_if_the_leader_is_too_far_ahead_to_compare() {
-    let mut cluster = outvoted(&vec!["b"; 600]);
+fn applied_entries_are_kept_before_the_snapshot_of_a_zookeeper_leader() {
+    let mut cluster = outvoted(&["b"], false);
     cluster.heal();
     cluster.settle();
     cluster.elect();
