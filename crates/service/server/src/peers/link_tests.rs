@@ -93,8 +93,7 @@ pub(crate) fn test_once(
     let home = Arc::new(LinkContext::new(Arc::default(), Vec::new(), settings));
     let others = membership.servers().filter(|server| server.id() != me);
     let tests = Vec::from_iter(others.map(|server| {
-        // Only the first port is needed, so treat the member as a leader.
-        let (home, target) = (Arc::clone(&home), Target::new(server, engine, Some(server.id())));
+        let (home, target) = (Arc::clone(&home), Target::before_recovery(server, engine));
         (server.id(), runtime.spawn(boxed(async move { target.test(&home).await })))
     }));
     let results = tests.into_iter().map(|(id, test)| Ok((id, runtime.block_on(test)?))).collect();

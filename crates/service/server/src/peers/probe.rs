@@ -42,8 +42,10 @@ pub(crate) enum Tested {
 pub(crate) struct Target {
     server: Server,
     engine: EngineKind,
-    /// Whether the member is known to lead, and so to listen on its quorum port.
-    leads: bool,
+    /// Whether to omit the test of a ZAB member's quorum port. A leader would log that test.
+    skips_quorum_port: bool,
+    /// The timeout for each port.
+    time_max: Duration,
 }
 
 impl Presence {
@@ -62,7 +64,27 @@ impl Presence {
 
 impl Target {
     pub(crate) fn new(server: &Server, engine: EngineKind, leader: Option<i64>) -> Target {
-        Target { server: server.clone(), engine, leads: leader == Some(server.id()) }
+        Target {
+            server: server.clone(),
+            engine,
+            skips_quorum_port: leader == Some(server.id()),
+            time_max: TIME_MAX,
+        }
+    }
+
+    /// For finding out whether the member runs at all. That needs only its first port, and a slow
+    /// member must not pass for a stopped one.
+    pub(super) fn before_recovery(server: &Server, engine: EngineKind) -> Target {
+        Target {
+            server: server.clone(),
+            engine,
+            skips_quorum_port: true,
+            time_max: RECOVERY_TIME_MAX,
+        }
+    }
+
+    fn silent(&self, address: &str) -> String {
+        format!("no response from {address} within {} s", self.time_max.as_secs())
     }
 
     pub(super) async fn test(&self, home: &LinkContext) -> Tested {
@@ -79,8 +101,11 @@ impl Target {
             }
             Ok((remote, tested))
         };
-        match timeout(TIME_MAX, test).await.unwrap_or_else(|_| Err(silent(&ports.join(", ")))) {
-            Ok((remote, tested)) if is_zab && !self.leads => {
+        match timeout(self.time_max, test)
+            .await
+            .unwrap_or_else(|_| Err(self.silent(&ports.join(", "))))
+        {
+            Ok((remote, tested)) if is_zab && !self.skips_quorum_port => {
                 self.reach_quorum_port(remote).await.map_or_else(Tested::Failed, |()| tested)
             }
             Ok((_, tested)) => tested,
@@ -97,12 +122,12 @@ impl Target {
         };
         let mut port = election;
         port.set_port(address.quorum_port);
-        match timeout(TIME_MAX, TcpStream::connect(port)).await {
+        match timeout(self.time_max, TcpStream::connect(port)).await {
             Ok(Err(error)) if error.kind() != ErrorKind::ConnectionRefused => {
                 Err(format!("{port}: {error}"))
             }
             Ok(_) => Ok(()),
-            Err(_) => Err(silent(&port.to_string())),
+            Err(_) => Err(self.silent(&port.to_string())),
         }
     }
 }
@@ -131,16 +156,13 @@ async fn exchange(
     Ok(Presence::decode(unread))
 }
 
-fn silent(address: &str) -> String {
-    format!("no response from {address} within {} s", TIME_MAX.as_secs())
-}
-
 /// No engine begins a connection with these bytes. ZAB reads them as an unknown protocol version,
 /// and the other engines as an oversized frame, so an earlier release closes the connection.
 pub(super) const REQUEST: &[u8; 8] = b"\xffQUORATE";
 const RESPONSE_BYTES: usize = REQUEST.len() + 9;
-/// The timeout for each port. It leaves time to retransmit a lost SYN.
+/// The usual timeout. It leaves time to retransmit a lost SYN.
 const TIME_MAX: Duration = Duration::from_secs(3);
+const RECOVERY_TIME_MAX: Duration = Duration::from_secs(10);
 /// The errors that mean that the other side has closed the connection.
 const CLOSED: [ErrorKind; 4] = [
     ErrorKind::ConnectionReset,
