@@ -108,7 +108,7 @@ impl Paxos {
         now: Time,
         out: &mut Vec<Output>,
     ) -> Paxos {
-        core.links.addresses = addresses;
+        core.links.set_addresses(addresses);
         out.push(Output::Listen { channel: PEERS, addresses: core.config.listen.clone() });
         core.timers.set(Timer::Reach, now + core.config.limits.heartbeat);
         core.follow_members(now, out);

@@ -102,7 +102,7 @@ impl Raft {
         now: Time,
         out: &mut Vec<Output>,
     ) -> Raft {
-        core.links.addresses = addresses;
+        core.links.set_addresses(addresses);
         out.push(Output::View(View::WithoutQuorum));
         out.push(Output::Listen { channel: PEERS, addresses: core.config.listen.clone() });
         core.begin_election(now);

@@ -5,7 +5,7 @@
 //! is *lost*: it may have forgotten earlier votes and acknowledgements.
 //!
 //! ```text
-//! empty -- a quorum of the initial voters is empty, and no peer has data --> founder, votes
+//! empty -- enough of the initial voters are empty, and no peer has data ---> founder, votes
 //!   |                                                                           ^     |
 //!   | a peer that it has dialled has data                the engine readmits it |     | a peer has
 //!   v                                                                           |     v seen a later
@@ -17,16 +17,18 @@
 //! Michael et al., "Recovering Shared Objects Without Stable Storage", 2017.
 
 mod files;
+mod founding;
 mod registers;
 mod starts;
 
 pub use files::Profile;
+pub(crate) use founding::Provisional;
 pub use registers::LOST;
-pub(crate) use starts::is_same_disk;
+pub(crate) use starts::{StartTable, is_same_disk};
 
 use crate::configuration::Configuration;
 use crate::identity::{Identity, Stage, TOKENS_MAX, token};
-use crate::introduction::{Introduction, Roles};
+use crate::introduction::{Introduction, Roles, Shared};
 use crate::limits::Limits;
 use crate::persisted::Persisted;
 use base::{Lsn, NodeId, Rng, Time};
@@ -68,6 +70,7 @@ pub struct Admission {
     /// `take_origin`.
     is_origin_new: bool,
     bootstrap: Bootstrap,
+    provisional: Provisional,
     /// How long a quorum of empty members waits for the remaining voters, in case one of those
     /// voters has data.
     grace: Duration,
@@ -97,6 +100,7 @@ impl Admission {
             origin: Bytes::new(),
             is_origin_new: false,
             bootstrap: Bootstrap::Quorum,
+            provisional: Provisional::default(),
             grace: Duration::ZERO,
             founds_at: None,
             trusts_callers_at: None,
@@ -129,7 +133,8 @@ impl Admission {
         };
         admission.disk = Some(disk);
         admission.is_newcomer = registers::get(log, registers::NEWCOMER) == Some(1);
-        admission.starts = Starts::recover(log, disk, rng);
+        admission.starts = Starts::recover(log, (me, disk), rng);
+        admission.provisional = Provisional::recover(log);
         admission
     }
 
@@ -160,19 +165,6 @@ impl Admission {
         if has_entries || !self.is_lost {
             self.origin = origin;
         }
-    }
-
-    /// Sets when this member founds an ensemble if it is empty. The engine must review its
-    /// admission at the next deadline.
-    pub fn set_bootstrap(&mut self, bootstrap: Bootstrap, now: Time) {
-        self.bootstrap = bootstrap;
-        if self.may_found() && bootstrap == Bootstrap::All {
-            self.founds_at = Some(now);
-        }
-    }
-
-    fn may_found(&self) -> bool {
-        self.is_empty() && !self.is_lost && self.initial.is_voter(self.me)
     }
 
     /// Sets the write quorum from this member's configuration file; 0 for a majority.
@@ -210,6 +202,7 @@ impl Admission {
             origin: self.origin.clone(),
             addresses: self.addresses_of(self.me),
             settings: self.files.profile.settings.clone(),
+            shared: Some(Shared { provisional: self.provisional, starts: self.starts.table }),
         };
         (introduction, self.gate)
     }
@@ -239,6 +232,7 @@ impl Admission {
         effects: &mut Effects<'_>,
     ) -> Result<(), String> {
         let theirs = &peer.identity;
+        let provisional = peer.shared.as_ref().map(|shared| shared.provisional);
         match (self.identity.stage, theirs.stage) {
             (_, Stage::Empty) => {}
             (Stage::Empty, _) => {
@@ -246,6 +240,7 @@ impl Admission {
                     let is_listed = is_dialled || self.trusts_caller(from, peer, now);
                     self.join(from, is_listed, now, effects)?;
                 }
+                self.set_provisional(provisional.unwrap_or_default().without(self.me), effects);
                 let tokens = if theirs.tokens.is_empty() { &self.identity } else { theirs };
                 let tokens = tokens.tokens.clone();
                 self.identify(Identity { stage: theirs.stage, tokens }, effects);
@@ -255,10 +250,20 @@ impl Admission {
                     self.identify(theirs.clone(), effects);
                 }
             }
-            (own, _) if !self.identity.is_related(theirs) => return Err(self.stranger(own, theirs)),
+            _ if !self.identity.is_related(theirs) => {
+                return Err(self.meet_stranger(from, peer, effects));
+            }
             (Stage::Upgrading, Stage::Final) => self.identify(theirs.clone(), effects),
             (Stage::Final, Stage::Upgrading) => {}
-            (Stage::Final, Stage::Final) => self.merge(theirs, effects),
+            (Stage::Final, Stage::Final) => {
+                self.merge(theirs, effects);
+                let merged = self.provisional.merge(provisional.unwrap_or(self.provisional));
+                self.set_provisional(merged.without(from), effects);
+            }
+        }
+        // An empty peer may be the rival, whose operator has chosen this ensemble's history.
+        if theirs.stage != Stage::Empty {
+            self.check_rivals()?;
         }
         self.compare_starts(from, peer, effects);
         // Let a newcomer vote if the identity lists it as a founder. Different founders may have
@@ -292,6 +297,12 @@ impl Admission {
         now: Time,
         effects: &mut Effects<'_>,
     ) -> Result<(), String> {
+        if has_data
+            && self.identity.stage == Stage::Final
+            && let Some(conflict) = self.note_rival(from, effects)
+        {
+            return Err(conflict);
+        }
         match self.identity.stage {
             Stage::Upgrading => Ok(()),
             Stage::Final => Err(format!(
@@ -348,20 +359,6 @@ impl Admission {
         Ok(())
     }
 
-    fn stranger(&self, own: Stage, theirs: &Identity) -> String {
-        let name = |stage, identity: &Identity| match stage {
-            Stage::Final => format!("ensemble {:016x}", identity.number()),
-            Stage::Empty | Stage::Upgrading => "an ensemble without an identity".to_owned(),
-        };
-        format!(
-            "member {} belongs to {}, and its peer to another one, {}: correct the server lines, \
-             or empty the data directories of the member that is to join the other",
-            self.me.0,
-            name(own, &self.identity),
-            name(theirs.stage, theirs)
-        )
-    }
-
     /// Adds the founders that the peer knows of and this member does not, so that all members show
     /// the same identity.
     fn merge(&mut self, theirs: &Identity, effects: &mut Effects<'_>) {
@@ -370,26 +367,6 @@ impl Admission {
         merged.tokens.truncate(TOKENS_MAX);
         if merged != self.identity {
             self.identify(merged, effects);
-        }
-    }
-
-    fn compare_starts(&mut self, from: NodeId, peer: &Introduction, effects: &mut Effects<'_>) {
-        if self.disk.is_none() {
-            return;
-        }
-        if self.starts.is_before(peer.seen) {
-            self.set_newcomer(false, effects);
-            self.lose(
-                "its data directory is an older copy: a peer has seen a later start",
-                effects,
-            );
-        }
-        if self.starts.advance(peer.seen) {
-            self.set(registers::START, self.starts.own, effects);
-            self.is_changed = true;
-        }
-        if let Some(register) = self.starts.see(from, peer.start) {
-            effects.journal.persist(registers::record(register, peer.start), effects.out);
         }
     }
 
@@ -411,32 +388,6 @@ impl Admission {
         // A lost member may not know all members.
         if self.is_upgrading() && self.votes() && members.members().all(agrees) {
             let tokens = self.identity.tokens.clone();
-            self.identify(Identity { stage: Stage::Final, tokens }, effects);
-        }
-    }
-
-    fn found(&mut self, peers: &Peers<'_>, now: Time, effects: &mut Effects<'_>) {
-        let voters = Roles::of(&self.initial).voters;
-        let token = |node: NodeId| match peers.get(&node) {
-            _ if node == self.me => self.disk,
-            Some(peer) if peer.identity.stage == Stage::Empty && !peer.is_lost => {
-                (peer.initial.voters == voters).then(|| peer.identity.number())
-            }
-            Some(_) | None => None,
-        };
-        let are_enough = match self.bootstrap {
-            Bootstrap::Quorum => self.initial.is_quorum(|node| token(node).is_some()),
-            Bootstrap::All => voters.iter().all(|node| token(*node).is_some()),
-            Bootstrap::Never => false,
-        };
-        if !are_enough {
-            self.founds_at = None;
-            return;
-        }
-        let mut tokens: Vec<u64> = voters.iter().filter_map(|node| token(*node)).collect();
-        let at = *self.founds_at.get_or_insert(now + self.grace);
-        if tokens.len() == voters.len() || now >= at {
-            tokens.truncate(TOKENS_MAX);
             self.identify(Identity { stage: Stage::Final, tokens }, effects);
         }
     }

@@ -3,6 +3,7 @@
 //! These frames are the same for all engines, and their kind bytes start at `0xf0`. Releases that
 //! predate these frames close the connection when one arrives.
 
+use crate::admission::{Provisional, StartTable};
 use crate::configuration::Configuration;
 use crate::frames::{self, HEADER, bytes, flags, frame, put_bytes, put_words, short_word, words};
 use crate::identity::Identity;
@@ -69,6 +70,27 @@ pub(crate) struct Introduction {
     pub(crate) addresses: String,
     /// Settings that should agree, as `name=value`.
     pub(crate) settings: Vec<String>,
+    /// `None` if the sender's release does not pass this on.
+    pub(crate) shared: Option<Shared>,
+}
+
+/// What members pass on about other members.
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Shared {
+    pub(crate) provisional: Provisional,
+    pub(crate) starts: StartTable,
+}
+
+impl Shared {
+    fn put(&self, out: &mut Vec<u8>) {
+        put_words(out, &[self.provisional.missing, self.provisional.rivals]);
+        put_words(out, &self.starts);
+    }
+
+    fn read(body: &mut &[u8]) -> Result<Shared, &'static str> {
+        let [missing, rivals] = words(body)?;
+        Ok(Shared { provisional: Provisional { missing, rivals }, starts: words(body)? })
+    }
 }
 
 /// A configuration without addresses. Addresses are omitted because they may differ between files:
@@ -158,6 +180,7 @@ impl Introduction {
         put_bytes(out, self.addresses.as_bytes());
         put_count(out, self.settings.len());
         self.settings.iter().for_each(|setting| put_bytes(out, setting.as_bytes()));
+        self.shared.iter().for_each(|shared| shared.put(out));
     }
 
     fn read(body: &mut &[u8]) -> Result<Introduction, &'static str> {
@@ -175,6 +198,7 @@ impl Introduction {
             origin: Bytes::copy_from_slice(bytes(body)?),
             addresses: text(body)?,
             settings: (0..short_word(body)?).map(|_| text(body)).collect::<Result<_, _>>()?,
+            shared: (!body.is_empty()).then(|| Shared::read(body)).transpose()?,
         })
     }
 }

@@ -149,6 +149,11 @@ pub struct Links {
     pub history: u64,
     /// Addresses that override those in the configuration, for members that have moved.
     pub addresses: BTreeMap<NodeId, Addresses>,
+    /// The members in this member's configuration file, until the first dial.
+    listed: Option<SortedSet<NodeId>>,
+    /// The members that are not dialled until they have dialled this one; see
+    /// [`Links::set_addresses`].
+    unconfirmed: SortedSet<NodeId>,
     /// This member's admission state.
     pub admission: Admission,
     /// Members whose last greeting came without an introduction.
@@ -183,6 +188,8 @@ impl Links {
         Links {
             dial_at: Some(Time::ZERO),
             followed: None,
+            listed: None,
+            unconfirmed: SortedSet::new(),
             me,
             cluster,
             history,
@@ -208,10 +215,11 @@ impl Links {
     /// Dials every member that has no connection, except those whose retry delay is still running.
     pub fn dial(&mut self, members: &Configuration, now: Time, out: &mut Vec<Output>) {
         self.retry.retain(|node, _| members.is_member(*node));
+        self.note_unlisted(members);
         let me = self.me;
         for node in members.members().filter(|node| *node != me) {
-            if self.dialled.contains_key(&node) || self.retry.get(&node).is_some_and(|at| *at > now)
-            {
+            let waits = self.retry.get(&node).is_some_and(|at| *at > now);
+            if waits || self.dialled.contains_key(&node) || self.unconfirmed.contains(&node) {
                 continue;
             }
             self.retry.remove(&node);

@@ -213,7 +213,7 @@ impl Replica {
         admission.set_origin(log.origin().unwrap_or_default(), log.last_index() > 0);
         let is_lost = !admission.votes();
         let mut links = Links::new(config.me, config.cluster, config.limits.patience(), admission);
-        links.addresses = addresses;
+        links.set_addresses(addresses);
         let (reserved, epoch) = (ring.cast_unsigned(), epoch.cast_unsigned());
         let mut told = Vec::new();
         // Pair the configuration with the commit index, not with the index that introduced the

@@ -6,7 +6,7 @@ use crate::candidate::Claim;
 use crate::frames::Message;
 use crate::{Durable, PEERS};
 use base::{Machine, NodeId, Time};
-use broadcast::{Input, LinkId, Output, ReadLevel, View};
+use broadcast::{Bootstrap, Input, LinkId, Output, ReadLevel, View};
 use bytes::Bytes;
 use replication::{Greeting, Message as _};
 use sim_kit::cluster::Disk;
@@ -67,6 +67,80 @@ fn a_quorum_of_empty_members_waits_for_the_others_before_it_founds() {
     cluster.start(3);
     cluster.run(ms(1_000));
     assert!(votes(&cluster, 3) && identity(&cluster, 3) == identity(&cluster, 1));
+}
+
+#[test]
+fn explicit_founding_needs_one_permission_and_all_voters() {
+    let mut cluster = prepared(&[1, 2, 3]);
+    let set = |cluster: &mut Cluster, id, bootstrap| {
+        let now = cluster.now;
+        cluster.members.get_mut(&id).expect("it runs").engine.set_bootstrap(bootstrap, now);
+    };
+    (1..=3).for_each(|id| cluster.isolate(id));
+    for (id, bootstrap) in [(1, Bootstrap::All), (2, Bootstrap::Never), (3, Bootstrap::Never)] {
+        cluster.start(id);
+        set(&mut cluster, id, bootstrap);
+    }
+    for absent in [3, 1] {
+        cluster.heal_anew();
+        cluster.isolate(absent);
+        cluster.run(ms(10_000));
+        assert!((1..=3).all(|id| identity(&cluster, id).is_none()), "without {absent}");
+    }
+    cluster.heal_anew();
+    cluster.elect();
+}
+
+#[test]
+fn provisional_ensemble_stops_while_a_missing_voter_has_another_history() {
+    let voters = [1, 2, 3, 4, 5];
+    let mut older = prepared(&voters).seeded(99);
+    voters.into_iter().for_each(|id| older.start(id));
+    older.elect();
+    older.crash(5);
+    let mut cluster = prepared(&voters);
+    (1..=4).for_each(|id| cluster.start(id));
+    cluster.elect();
+    // Only member 1 meets the voter, and the others would be a quorum without member 1.
+    (2..=4).for_each(|id| cluster.cut(id, 5));
+    cluster.disks.insert(5, older.disks[&5].clone());
+    cluster.start(5);
+    cluster.run(ms(10_000));
+    assert_eq!(cluster.primary(), None);
+    assert!(
+        voters.into_iter().all(|id| cluster.take_events(id).concat().contains("two histories"))
+    );
+    voters.into_iter().for_each(|id| cluster.crash(id));
+    (2..=4).for_each(|id| cluster.start(id));
+    cluster.run(ms(10_000));
+    assert_eq!(cluster.primary(), None, "a restart does not end it");
+    cluster.disks.insert(5, Disk::default());
+    cluster.heal_anew();
+    [1, 5].into_iter().for_each(|id| cluster.start(id));
+    cluster.elect();
+}
+
+#[test]
+fn an_earlier_disk_counts_as_lost_for_a_member_that_has_not_met_the_later_one() {
+    let mut cluster = founded(&[1, 2, 3]);
+    let earlier = cluster.disks[&3].clone();
+    wipe(&mut cluster, 3);
+    cluster.cut(2, 3);
+    cluster.start(3);
+    cluster.until("it votes again", |cluster| votes(cluster, 3));
+    cluster.crash(2);
+    cluster.propose(1, &["b"]);
+    cluster.crash(1);
+    cluster.lose_disk(3);
+    cluster.disks.insert(3, earlier);
+    cluster.heal_anew();
+    [2, 3].into_iter().for_each(|id| cluster.start(id));
+    cluster.run(ms(10_000));
+    assert_eq!(cluster.primary(), None);
+    cluster.start(1);
+    cluster.elect();
+    cluster.run(ms(500));
+    cluster.assert_all(&["a", "b"]);
 }
 
 #[test]

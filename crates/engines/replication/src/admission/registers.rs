@@ -9,6 +9,10 @@ pub const LOST: &str = "lost";
 /// The register that is 1 while a member that joined with an empty disk has never been allowed to
 /// vote.
 pub(super) const NEWCOMER: &str = "newcomer";
+/// The initial voters that have not joined a provisional ensemble.
+pub(super) const MISSING: &str = "missing";
+/// Those of them that have turned up with another history.
+pub(super) const RIVALS: &str = "rivals";
 /// The token of this disk.
 pub(super) const DISK: &str = "disk";
 /// The start number of this member's latest process start.

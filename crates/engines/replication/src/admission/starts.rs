@@ -1,70 +1,113 @@
-//! Detects a data directory that was replaced by an older copy.
+//! Detects a data directory that was replaced by an older copy, or by the member's earlier disk.
 //!
 //! A member with such a directory has forgotten acknowledgements, but its files look complete. To
-//! detect this, every process start gets a *start number*, and each peer remembers the latest start
-//! number that it has seen from the member:
+//! detect this, every process start gets a *start number*, and all members remember the latest
+//! start number of each member:
 //!
 //! ```text
-//! | from the disk's token: 24 bits | count of starts: 24 bits | random: 16 bits |
+//! | from the disk's token: 24 bits | count of starts: 24 bits | tag: 4 bits | random: 12 bits |
 //! ```
 //! A member does not increment its count of starts as soon as it starts. It waits for the first
 //! peer to connect, compares its count with the count that this peer remembers, and only then
 //! increments it. Otherwise an old copy could catch up with the peers' count by restarting in
-//! isolation. A copy that was taken after the member's last start is not detected.
+//! isolation. A new disk continues the count of the earlier one. A copy that was taken after the
+//! member's last start is not detected.
+//!
+//! Members pass on the numbers that they learn. The quorum that confirms a readmission therefore
+//! knows of the member's new disk, even if it has no connection to that member.
 
 use super::registers::{self, SEEN, START};
+use super::{Admission, Effects};
+use crate::identity::Stage;
+use crate::introduction::Introduction;
 use base::{NodeId, Rng};
 use broadcast::Log;
+
+/// The latest known start number of each member, by its id modulo the length.
+pub(crate) type StartTable = [u64; SEEN.len()];
 
 #[derive(Clone, Debug, Default, Hash)]
 pub(super) struct Starts {
     /// This member's current start number. Until the first peer connects, it is still the number of
     /// the previous start.
     pub(super) own: u64,
+    /// Tells this member's numbers from those of other members with the same place in the table.
+    tag: u64,
     /// The random part of this start's number, until it is used.
     random: Option<u64>,
-    seen: [u64; SEEN.len()],
+    pub(super) table: StartTable,
+}
+
+impl Admission {
+    /// Compares this member's start with what a peer remembers, and learns what the peer knows.
+    pub(super) fn compare_starts(
+        &mut self,
+        from: NodeId,
+        peer: &Introduction,
+        effects: &mut Effects<'_>,
+    ) {
+        if self.disk.is_none() {
+            return;
+        }
+        // The disks that an empty peer has seen may never have belonged to the ensemble.
+        let is_member = peer.identity.stage != Stage::Empty;
+        let is_same = is_same_disk(peer.seen, self.starts.own);
+        if self.starts.is_before(peer.seen) && (is_member || is_same) {
+            self.set_newcomer(false, effects);
+            let reason = if is_same {
+                "its data directory is an older copy: a peer has seen a later start"
+            } else {
+                "it has run with another data directory since it last used this one"
+            };
+            self.lose(reason, effects);
+        }
+        if self.starts.advance(peer.seen) {
+            self.set(START, self.starts.own, effects);
+            self.is_changed = true;
+        }
+        let theirs = peer.shared.iter().filter(|_| is_member).flat_map(|shared| shared.starts);
+        let others = theirs.enumerate().filter(|(place, _)| *place != slot(self.me));
+        for (place, start) in others.chain([(slot(from), peer.start)]) {
+            if start & COUNT > self.starts.table[place] & COUNT {
+                (self.starts.table[place], self.is_changed) = (start, true);
+                // Introductions do not wait for this record, so a slow disk delays no messages.
+                effects.journal.persist(registers::record(SEEN[place], start), effects.out);
+            }
+        }
+    }
 }
 
 impl Starts {
-    pub(super) fn recover(log: &Log, disk: u64, rng: &mut Rng) -> Starts {
-        let own = registers::get(log, START).unwrap_or(disk & DISK);
+    pub(super) fn recover(log: &Log, (me, disk): (NodeId, u64), rng: &mut Rng) -> Starts {
         Starts {
-            own,
+            own: registers::get(log, START).unwrap_or(disk & DISK),
+            tag: (me.0 / SEEN.len() as u64).wrapping_mul(RANDOM + 1) & TAG,
             random: Some(rng.next_u64() & RANDOM),
-            seen: SEEN.map(|name| registers::get(log, name).unwrap_or(0)),
+            table: SEEN.map(|name| registers::get(log, name).unwrap_or(0)),
         }
     }
 
-    /// The latest start number that this member has seen from `node`.
+    /// The latest known start number of `node`.
     pub(super) fn seen(&self, node: NodeId) -> u64 {
-        self.seen[slot(node)]
+        self.table[slot(node)]
     }
 
-    /// Records another member's start number. Returns the register to write, if the number is new.
-    pub(super) fn see(&mut self, node: NodeId, start: u64) -> Option<&'static str> {
-        let seen = &mut self.seen[slot(node)];
-        let is_new = !is_same_disk(start, *seen) || start & COUNT > *seen & COUNT;
-        is_new.then(|| {
-            *seen = start;
-            SEEN[slot(node)]
-        })
-    }
-
-    /// Whether this disk is an old copy. `seen` is the start number that a peer remembers. The disk
-    /// is an old copy if that number was issued with this disk, but the disk has no record of it.
-    pub(super) fn is_before(&self, seen: u64) -> bool {
-        seen != self.own && is_same_disk(seen, self.own) && seen & COUNT >= self.own & COUNT
+    /// Whether this disk is outdated. `seen` is the start number that a peer remembers. The disk is
+    /// outdated if this member has issued that number, but the disk has no record of it.
+    fn is_before(&self, seen: u64) -> bool {
+        let is_own = is_same_disk(seen, self.own) || seen & TAG == self.tag;
+        is_own && seen != self.own && seen & COUNT >= (self.own & COUNT).max(ONE)
     }
 
     /// Updates `own` when a peer connects, and returns whether `own` has changed. `seen` is the
     /// latest start number that the peer remembers for this member. `own` changes when the first
     /// peer connects, and when it must skip past a start that this member has forgotten.
-    pub(super) fn advance(&mut self, seen: u64) -> bool {
+    fn advance(&mut self, seen: u64) -> bool {
         let (is_behind, random) = (self.is_before(seen), self.random.take());
         if is_behind || random.is_some() {
-            let next = if is_behind { later(seen, FORGOTTEN_MAX) } else { later(self.own, 1) };
-            self.own = next | random.unwrap_or(self.own & RANDOM);
+            let step = if is_behind { FORGOTTEN_MAX * ONE } else { ONE };
+            let count = ((self.own & COUNT).max(seen & COUNT) + step).min(COUNT);
+            self.own = self.own & DISK | count | self.tag | random.unwrap_or(self.own & RANDOM);
         }
         is_behind || random.is_some()
     }
@@ -75,19 +118,48 @@ pub(crate) fn is_same_disk(one: u64, other: u64) -> bool {
     (one ^ other) & DISK == 0
 }
 
-fn later(start: u64, by: u64) -> u64 {
-    start & DISK | ((start & COUNT) + by * (RANDOM + 1)).min(COUNT)
-}
-
 fn slot(node: NodeId) -> usize {
     (node.0 % SEEN.len() as u64) as usize
 }
 
-/// How far the start count jumps when an old copy is detected. Other peers may remember even later
-/// starts than the peer that revealed the copy. The jump skips those starts too, so that these
+/// How far the start count jumps when an outdated disk is detected. Other peers may remember even
+/// later starts than the peer that revealed it. The jump skips those starts too, so that these
 /// peers do not mark the member as lost again. Skipping them is safe, because one readmission
 /// covers everything that the member has forgotten.
 const FORGOTTEN_MAX: u64 = 1024;
 const DISK: u64 = 0xffff_ff00_0000_0000;
 const COUNT: u64 = 0x0000_00ff_ffff_0000;
-const RANDOM: u64 = 0xffff;
+/// A count of 1.
+const ONE: u64 = 0x1_0000;
+const TAG: u64 = 0xf000;
+const RANDOM: u64 = 0x0fff;
+
+#[cfg(test)]
+mod tests {
+    use super::Starts;
+    use base::{NodeId, Rng};
+    use broadcast::Log;
+
+    /// A member's first start with a new disk, after a peer has reported `seen`.
+    fn started(id: u64, disk: u64, seen: u64) -> Starts {
+        let mut starts =
+            Starts::recover(&Log::default(), (NodeId(id), disk << 40), &mut Rng::new(1));
+        assert!(starts.advance(seen));
+        starts
+    }
+
+    #[test]
+    fn earlier_disk_is_outdated_and_the_later_one_is_not() {
+        let earlier = started(1, 0xa, 0);
+        let later = started(1, 0xb, earlier.own);
+        assert!(earlier.is_before(later.own));
+        assert!(!later.is_before(earlier.own) && !later.is_before(later.own));
+    }
+
+    #[test]
+    fn members_that_share_a_place_in_the_table_do_not_outdate_each_other() {
+        let mut one = started(1, 0xa, 0);
+        let other = started(25, 0xb, one.own);
+        assert!(!one.is_before(other.own) && !one.advance(other.own));
+    }
+}

@@ -1,6 +1,7 @@
 //! Control frames survive encoding, and no other bytes make the decoder panic.
 
-use super::{Control, Introduction, Note, Roles, reread_control};
+use super::{Control, Introduction, Note, Roles, Shared, reread_control};
+use crate::admission::Provisional;
 use crate::frames::HEADER;
 use crate::identity::{Identity, Stage};
 use base::{NodeId, Rng};
@@ -32,6 +33,10 @@ fn draw(rng: &mut Rng) -> Control {
             origin: vec![7; rng.below(30) as usize].into(),
             addresses: format!("host{index}:2888"),
             settings: (0..rng.below(4)).map(|n| format!("key{n}={index}")).collect(),
+            shared: rng.one_in(2).then(|| Shared {
+                provisional: Provisional { missing: index, rivals: period },
+                starts: std::array::from_fn(|_| rng.next_u64()),
+            }),
         })),
     }
 }

@@ -152,10 +152,10 @@ impl Links {
         let checked = self.check::<M>(id, &greeting, to);
         let admitted =
             checked.and_then(|()| self.admit(id, from, greeting.history != 0, now, effects));
+        self.announce(effects.out);
         if let Err(reason) = admitted {
             return self.refusal(id, reason, effects.out);
         }
-        self.announce(effects.out);
         let Some(link) = self.links.get_mut(&id) else { return Next::Nothing };
         (link.node, link.stage) = (Some(from), Stage::Ready);
         let start = link.peer.as_ref().map(|peer| peer.start);
@@ -165,6 +165,9 @@ impl Links {
         }
         if !id.is_accepted() {
             return Next::Ready(from);
+        }
+        if self.unconfirmed.remove(&from) {
+            self.dial_at = Some(Time::ZERO);
         }
         if is_introduced {
             self.introduce(id, from, effects.out);

@@ -4,8 +4,9 @@
 use super::Links;
 use crate::configuration::Configuration;
 use crate::outputs::emit;
-use base::Time;
-use broadcast::Output;
+use base::{NodeId, Time};
+use broadcast::{Addresses, Output};
+use std::collections::BTreeMap;
 
 /// The configuration in force, as far as the connections depend on it.
 #[derive(Clone, Copy, Debug)]
@@ -17,6 +18,28 @@ pub struct Roster<'a> {
 }
 
 impl Links {
+    /// Sets the addresses that override those in the log. Call it before the first dial.
+    ///
+    /// If they include this member's own, they are taken as its whole configuration file. A member
+    /// that is then only in the log is not dialled until it has dialled this one. A copy of
+    /// a data directory that is started elsewhere would otherwise pose as the original.
+    pub fn set_addresses(&mut self, addresses: BTreeMap<NodeId, Addresses>) {
+        let is_file = addresses.contains_key(&self.me);
+        self.listed = is_file.then(|| addresses.keys().copied().collect());
+        self.addresses = addresses;
+    }
+
+    /// Determines at the first dial which members are unlisted. Later members come from a live
+    /// ensemble, and not from the files.
+    pub(super) fn note_unlisted(&mut self, members: &Configuration) {
+        if let Some(listed) = self.listed.take() {
+            let is_unlisted =
+                |node: &NodeId| !listed.contains(node) && self.either(*node).is_none();
+            self.unconfirmed = members.members().filter(is_unlisted).collect();
+        }
+        self.unconfirmed.retain(|node| members.is_member(*node));
+    }
+
     /// Whether the connections already match a configuration. `version` holds that configuration's
     /// log index, and a flag that is true if the configuration is final.
     #[must_use]

@@ -169,7 +169,12 @@ impl<E: JournalEngine> Elected<E> {
         let later = shown.as_ref().filter(|shown| !is_static && is_later(shown, &initial));
         let later = later.map(Membership::version);
         let file = addresses_of(&configuration(&initial).unwrap_or_default()); // already validated
-        let addresses = if later.is_none() { file.clone() } else { BTreeMap::new() };
+        let mut addresses = file.clone();
+        if let Some(shown) = shown.as_ref().filter(|_| later.is_some()) {
+            // The tree's addresses apply, but the engine still learns which members are listed.
+            let current = addresses_of(&configuration(shown).unwrap_or_default());
+            addresses.extend(current.into_iter().filter(|(node, _)| file.contains_key(node)));
+        }
         let before = out.len();
         let engine = recover(log, addresses, rng.fork(), now, out)?;
         let known = out.len();

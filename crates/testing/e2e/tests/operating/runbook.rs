@@ -2,6 +2,7 @@
 //! `zab` module tests the procedures that are specific to ZAB.
 
 mod disks;
+mod founding;
 mod scaling;
 mod settings;
 mod upgrade;

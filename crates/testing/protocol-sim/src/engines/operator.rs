@@ -56,16 +56,18 @@ impl World {
         // detect the wipe without a marker.
         let is_marked = votes && !(self.subject.stores_identity() && rng.one_in(2));
         let host = &mut self.members[member].host;
+        // The volume may only be missing, and come back later.
+        let copy = Some(host.disk.durable.clone()).filter(|it| has_vote(&it.registers));
         host.disk.wipe(is_marked);
-        host.tampering = Tampering { forgot: Some(-1), ..Tampering::default() };
+        host.tampering = Tampering { copy, forgot: Some(-1), ..Tampering::default() };
         self.judge.wiped(member);
         self.counts.wiped_voters += u64::from(votes);
         self.with(member, |host, _, scene| host.declare(scene))
     }
 
     /// Copies a member's disk, or restores an earlier copy. A copy is restored only if the member
-    /// has started since the copy was made, and all other members have seen that start. Otherwise
-    /// the old copy could not be detected.
+    /// has started since the copy was made, with the same disk or a new one, and all other members
+    /// have seen that start. Otherwise the old copy could not be detected.
     pub(crate) fn restore_copy(&mut self, member: usize) -> Step {
         if self.is_tampered_with() {
             return Ok(());
@@ -82,9 +84,13 @@ impl World {
         let disk = |registers: &Registers, name: &str| registers.get(name).map(|start| start >> 40);
         let mut others =
             self.members.iter().map(|other| &other.host).filter(|other| other.node != node);
+        let current = disk(&self.members[member].host.disk.durable.registers, "start");
+        let is_replaced = current != disk(&copy.registers, "start");
         let is_known = others.all(|other| {
             let theirs = &other.disk.durable.registers;
-            disk(theirs, &seen) == disk(&copy.registers, "start") && starts(theirs, &seen) > copied
+            current.is_some()
+                && disk(theirs, &seen) == current
+                && (is_replaced || starts(theirs, &seen) > copied)
         });
         // Do not restore a copy from a time when the member was the only voter: the member would
         // serve from it without contacting any peer.

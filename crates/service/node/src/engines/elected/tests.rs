@@ -179,7 +179,7 @@ fn the_journal_determines_the_voters() {
     let kept = Kept::new(5);
     let text = members("new", 5).to_string().replace("server.3", "server.4");
     let started = kept.start(Membership::of_text(text.as_bytes(), true).unwrap(), true);
-    assert_eq!(started.addresses(), ["new2:1", "old3:1"]);
+    assert_eq!(started.addresses(), ["new2:1"], "the unlisted voter must dial first");
     assert_eq!(*started.engine.configuration().unwrap(), members("old", 5));
     assert_eq!(MemberEngine::committed(&started.engine), Some(Zxid(5)));
 }

@@ -1,6 +1,6 @@
 //! Wiped, restored and foreign data directories, and loss of quorum.
 
-use super::{three, write};
+use super::{prepared, three, write};
 use crate::on_each_engine;
 use anyhow::{Result, ensure};
 use e2e::ensemble::Ensemble;
@@ -13,6 +13,8 @@ on_each_engine!(
     emptied_members_get_their_votes_back,
     an_emptied_member_and_a_lagging_one_wait_for_the_third,
     a_restored_member_and_a_lagging_one_wait_for_the_third,
+    an_earlier_disk_and_a_lagging_member_wait_for_the_third,
+    a_copy_that_is_started_elsewhere_does_not_dial_the_ensemble,
     a_member_with_another_history_stops_and_keeps_its_files,
     a_member_of_another_ensemble_is_refused,
     a_survivor_starts_a_new_ensemble,
@@ -84,6 +86,34 @@ fn a_restored_member_and_a_lagging_one_wait_for_the_third(kind: &Kind) -> Result
         ensemble.replace_disk(2)?;
         copy_directory(copy.path(), &ensemble.data_directory(2))
     })
+}
+
+fn an_earlier_disk_and_a_lagging_member_wait_for_the_third(kind: &Kind) -> Result<()> {
+    let (mut ensemble, volume) = (three(kind)?, tempfile::tempdir()?);
+    ensemble.stop(2)?;
+    copy_directory(&ensemble.data_directory(2), volume.path())?;
+    ensemble.replace_disk(2)?;
+    ensemble.start_all()?;
+    ensemble.all_have(&["/a"])?;
+    they_wait_for_the_third(ensemble, |ensemble| {
+        ensemble.replace_disk(2)?;
+        copy_directory(volume.path(), &ensemble.data_directory(2))
+    })
+}
+
+fn a_copy_that_is_started_elsewhere_does_not_dial_the_ensemble(kind: &Kind) -> Result<()> {
+    let (mut ensemble, mut test) = (three(kind)?, prepared(kind, 1)?);
+    ensemble.stop(0)?;
+    copy_directory(&ensemble.data_directory(0), &test.data_directory(0))?;
+    ensemble.start_all()?;
+    test.start(0)?;
+    test.wait_for_log(0, NO_QUORUM)?;
+    write(&ensemble, 0, "/b")?;
+    for log in [ensemble.log_text(0)?, test.log_text(0)?] {
+        ensure!(!log.contains("a peer has seen a later start"), "{log}");
+    }
+    ensure!(test.paths(0).is_err(), "the copy has joined");
+    Ok(())
 }
 
 /// Members 2 and 3 are restored from copies of their disks. Each copy was taken after the member's

@@ -1,0 +1,154 @@
+//! Who founds an ensemble, and what happens if a voter with data was left out.
+//!
+//! A silent voter may hold the data of an existing ensemble. An ensemble that was founded without
+//! some voters is therefore *provisional* until they have joined. If one of them turns up with
+//! another history (a *rival*), the members refuse each other's connections, and so have no quorum.
+//! They resume when that voter joins with an empty disk.
+
+use super::{Admission, Effects, Peers, registers};
+use crate::identity::{Identity, Stage, TOKENS_MAX};
+use crate::introduction::{Introduction, Roles};
+use base::{NodeId, Time};
+use broadcast::{Bootstrap, Log};
+
+/// The initial voters that have not joined the ensemble. Each set has the bit `id % 64` of each of
+/// its members.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Provisional {
+    pub(crate) missing: u64,
+    /// The missing voters that are known to have another history.
+    pub(crate) rivals: u64,
+}
+
+impl Provisional {
+    pub(super) fn recover(log: &Log) -> Provisional {
+        let [missing, rivals] =
+            [registers::MISSING, registers::RIVALS].map(|name| registers::get(log, name));
+        let missing = missing.unwrap_or(0);
+        Provisional { missing, rivals: rivals.unwrap_or(0) & missing }
+    }
+
+    /// The state after `node` has joined.
+    pub(super) fn without(self, node: NodeId) -> Provisional {
+        Provisional { missing: self.missing & !bit(node), rivals: self.rivals & !bit(node) }
+    }
+
+    /// Combines what two members of one ensemble know.
+    pub(super) fn merge(self, other: Provisional) -> Provisional {
+        let missing = self.missing & other.missing;
+        Provisional { missing, rivals: (self.rivals | other.rivals) & missing }
+    }
+}
+
+impl Admission {
+    /// Sets when this member founds an ensemble if it is empty. The engine must review its
+    /// admission at the next deadline.
+    pub fn set_bootstrap(&mut self, bootstrap: Bootstrap, now: Time) {
+        self.bootstrap = bootstrap;
+        if self.may_found() && bootstrap == Bootstrap::All {
+            self.founds_at = Some(now);
+        }
+    }
+
+    pub(super) fn may_found(&self) -> bool {
+        self.is_empty() && !self.is_lost && self.initial.is_voter(self.me)
+    }
+
+    pub(super) fn found(&mut self, peers: &Peers<'_>, now: Time, effects: &mut Effects<'_>) {
+        let voters = Roles::of(&self.initial).voters;
+        let token = |node: NodeId| match peers.get(&node) {
+            _ if node == self.me => self.disk,
+            Some(peer) if peer.identity.stage == Stage::Empty && !peer.is_lost => {
+                (peer.initial.voters == voters).then(|| peer.identity.number())
+            }
+            Some(_) | None => None,
+        };
+        let are_enough = match self.bootstrap {
+            Bootstrap::Quorum => self.initial.is_quorum(|node| token(node).is_some()),
+            Bootstrap::All => voters.iter().all(|node| token(*node).is_some()),
+            Bootstrap::Never => false,
+        };
+        if !are_enough {
+            self.founds_at = None;
+            return;
+        }
+        let mut tokens: Vec<u64> = voters.iter().filter_map(|node| token(*node)).collect();
+        let at = *self.founds_at.get_or_insert(now + self.grace);
+        if tokens.len() == voters.len() || now >= at {
+            let missing = voters.iter().filter(|node| token(**node).is_none());
+            let missing = missing.fold(0, |set, node| set | bit(*node));
+            self.set_provisional(Provisional { missing, rivals: 0 }, effects);
+            tokens.truncate(TOKENS_MAX);
+            self.identify(Identity { stage: Stage::Final, tokens }, effects);
+        }
+    }
+
+    pub(super) fn set_provisional(&mut self, new: Provisional, effects: &mut Effects<'_>) {
+        if std::mem::replace(&mut self.provisional, new) != new {
+            self.set(registers::MISSING, new.missing, effects);
+            self.set(registers::RIVALS, new.rivals, effects);
+            self.is_changed = true;
+        }
+    }
+
+    /// Handles a peer of another ensemble, and returns the reason for refusing it.
+    pub(super) fn meet_stranger(
+        &mut self,
+        from: NodeId,
+        peer: &Introduction,
+        effects: &mut Effects<'_>,
+    ) -> String {
+        // A member often lists its own address as the wildcard.
+        let is_wildcard = ["0.0.0.0:", "[::]:"].iter().any(|any| peer.addresses.starts_with(any));
+        let has_same_lines = peer.initial.voters == Roles::of(&self.initial).voters
+            && (is_wildcard || peer.addresses == self.addresses_of(from));
+        if has_same_lines && let Some(conflict) = self.note_rival(from, effects) {
+            return conflict;
+        }
+        let theirs = peer.shared.as_ref().map_or(0, |shared| shared.provisional.missing);
+        if has_same_lines && theirs & bit(self.me) != 0 {
+            return conflict(self.me);
+        }
+        let name = |identity: &Identity| match identity.stage {
+            Stage::Final => format!("ensemble {:016x}", identity.number()),
+            Stage::Empty | Stage::Upgrading => "an ensemble without an identity".to_owned(),
+        };
+        format!(
+            "member {} belongs to {}, and its peer to another one, {}: correct the server lines; \
+             or decide whose data to keep, and move the other's data directories aside",
+            self.me.0,
+            name(&self.identity),
+            name(&peer.identity)
+        )
+    }
+
+    /// Stops this member if `from`, which has another history, is a missing voter. Returns the
+    /// reason if it is.
+    pub(super) fn note_rival(&mut self, from: NodeId, effects: &mut Effects<'_>) -> Option<String> {
+        let Provisional { missing, rivals } = self.provisional;
+        (missing & bit(from) != 0 && self.initial.is_voter(from)).then(|| {
+            self.set_provisional(Provisional { missing, rivals: rivals | bit(from) }, effects);
+            conflict(from)
+        })
+    }
+
+    /// Refuses to work with the ensemble's other members while it has a rival.
+    pub(super) fn check_rivals(&self) -> Result<(), String> {
+        let is_rival = |node: &NodeId| self.provisional.rivals & bit(*node) != 0;
+        self.initial.voters().find(is_rival).map_or(Ok(()), |rival| Err(conflict(rival)))
+    }
+}
+
+fn conflict(NodeId(rival): NodeId) -> String {
+    format!(
+        "two histories: empty members founded a new ensemble while member {rival} was unreachable, \
+         but member {rival} has older data. The new ensemble has stopped serving, and all files \
+         are kept. To keep the older data, stop all members, move the data directories of the new \
+         ensemble aside, and run `quorate recover` on member {rival}. To keep the new data instead, \
+         move the data directories of member {rival} aside, and restart it"
+    )
+}
+
+fn bit(node: NodeId) -> u64 {
+    1 << (node.0 % 64)
+}

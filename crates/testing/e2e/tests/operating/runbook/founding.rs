@@ -1,0 +1,66 @@
+//! Who founds an ensemble, and a voter with data that was unreachable at that time.
+
+use super::{prepared, three, write};
+use crate::on_each_engine;
+use anyhow::{Result, ensure};
+use e2e::ensemble::Ensemble;
+use e2e::operator::wait_until;
+use e2e::servers::{Kind, ours};
+
+on_each_engine!(
+    provisional_ensemble_stops_for_a_voter_with_data_and_resumes_without_it,
+    founding_is_explicit_and_happens_once,
+);
+
+const NO_QUORUM: &str = "there is no leader yet";
+
+/// Starts the members, and checks that they find no leader.
+fn start_without_a_quorum(ensemble: &mut Ensemble, members: &[usize]) -> Result<()> {
+    let logged = ensemble.log_text(members[0]).map_or(0, |text| text.len());
+    members.iter().try_for_each(|n| ensemble.start(*n))?;
+    // The second warning comes after the time for which a quorum waits for the other voters.
+    wait_until("they have no quorum", || {
+        Ok(ensemble.log_text(members[0])?[logged..].matches(NO_QUORUM).count() > 1)
+    })?;
+    ensure!(ensemble.leaders().is_empty(), "they have a leader");
+    Ok(())
+}
+
+fn provisional_ensemble_stops_for_a_voter_with_data_and_resumes_without_it(
+    kind: &Kind,
+) -> Result<()> {
+    let mut ensemble = three(kind)?;
+    (0..3).try_for_each(|n| ensemble.kill(n))?;
+    for n in [1, 2] {
+        ensemble.replace_disk(n)?;
+        ensemble.start(n)?;
+    }
+    write(&ensemble, 1, "/new")?;
+    ensemble.start(0)?;
+    (0..3).try_for_each(|n| ensemble.wait_for_log(n, "two histories"))?;
+    wait_until("no member serves", || Ok((0..3).all(|n| ensemble.paths(n).is_err())))?;
+    (0..3).try_for_each(|n| ensemble.kill(n))?;
+    start_without_a_quorum(&mut ensemble, &[1, 2])?;
+    ensemble.replace_disk(0)?;
+    ensemble.start_all()?;
+    ensemble.all_have(&["/new"])
+}
+
+fn founding_is_explicit_and_happens_once(kind: &Kind) -> Result<()> {
+    let mut ensemble = prepared(kind, 3)?;
+    (0..3).for_each(|n| ensemble.configure(n, "quorate.bootstrap=never"));
+    start_without_a_quorum(&mut ensemble, &[0, 1, 2])?;
+    [1, 2].into_iter().try_for_each(|n| ensemble.kill(n))?;
+    let init = ours("init")?.arg(ensemble.write_file(0)?).output()?;
+    ensure!(init.status.success(), "{init:?}");
+    start_without_a_quorum(&mut ensemble, &[1])?;
+    ensemble.start_all()?;
+    write(&ensemble, 0, "/a")?;
+    ensemble.all_have(&["/a"])?;
+    wait_until("the permission ends", || {
+        Ok(!ensemble.data_directory(0).join("quorate.init").exists())
+    })?;
+    (0..3).try_for_each(|n| ensemble.kill(n))?;
+    [0, 1].into_iter().try_for_each(|n| ensemble.replace_disk(n))?;
+    start_without_a_quorum(&mut ensemble, &[0, 1])
+}
