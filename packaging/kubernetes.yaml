@@ -1,5 +1,6 @@
 # A three-member ensemble: a StatefulSet with a volume per server, a Service for clients, and a
 # Service for peer discovery. Replace the image, then run `kubectl apply -f kubernetes.yaml`.
+# For a new ensemble, also run this once: `kubectl exec quorate-0 -- quorate init /conf/zoo.cfg`.
 apiVersion: v1
 kind: Service
 metadata:
@@ -77,8 +78,9 @@ spec:
                 server.3=quorate-2.quorate-peers:2888:3888;2181
             - {name: ZOO_DATA_LOG_DIR, value: /data/log}
             - {name: ZOO_AUTOPURGE_PURGEINTERVAL, value: "24"}
-            # A pod's own DNS name may not resolve yet when it starts.
-            - {name: ZOO_CFG_EXTRA, value: quorumListenOnAllIPs=true}
+            # A pod's own DNS name may not resolve yet when it starts. Pods that have lost their
+            # volumes must not found a new ensemble.
+            - {name: ZOO_CFG_EXTRA, value: quorumListenOnAllIPs=true quorate.bootstrap=never}
           ports:
             - {name: client, containerPort: 2181}
             - {name: quorum, containerPort: 2888}

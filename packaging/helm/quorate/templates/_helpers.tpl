@@ -87,6 +87,7 @@ jaas: {{ quote . }}
   {{- $host := printf "%s-%d.%s-peers.%s.svc.%s" $name $pod $name $.Release.Namespace $values.clusterDomain }}
   {{- $_ := set $keys (printf "server.%d" (add1 $pod)) (printf "%s:2888:3888" $host) }}
 {{- end }}
+{{- with $values.bootstrap }}{{ $_ := set $keys "quorate.bootstrap" . }}{{ end }}
 {{- range $key, $value := $values.config }}{{ $_ := set $keys $key $value }}{{ end }}
 {{- range $key, $value := $keys }}
 {{- /* Helm reads numbers as floats, and would print 1000000 as 1e+06. */}}

@@ -6,3 +6,13 @@ metadata:
 data:
   zoo.cfg: |
     {{- include "quorate.zooCfg" . | trim | nindent 4 }}
+    {{- /* This line is not part of the pods' checksum: a member that has data need not restart for it. */}}
+    {{- if not (or .Values.bootstrap (hasKey .Values.config "quorate.bootstrap")) }}
+    {{- if .Release.IsUpgrade }}
+    quorate.bootstrap=never
+    {{- else if gt (int .Values.servers) (int .Values.replicas) }}
+    quorate.bootstrap=quorum
+    {{- else }}
+    quorate.bootstrap=all
+    {{- end }}
+    {{- end }}
