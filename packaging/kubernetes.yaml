@@ -49,8 +49,8 @@ spec:
     metadata:
       labels: {app: quorate}
     spec:
-      # Shutdown waits for a snapshot in progress.
-      terminationGracePeriodSeconds: 120
+      # Shutdown waits for the preStop hook, and for a snapshot in progress.
+      terminationGracePeriodSeconds: 180
       securityContext:
         runAsNonRoot: true
         runAsUser: 1000
@@ -86,6 +86,10 @@ spec:
             - {name: quorum, containerPort: 2888}
             - {name: election, containerPort: 3888}
             - {name: admin, containerPort: 8080}
+          lifecycle:
+            # A rolling restart does not notice if a pod that it has not reached yet is down.
+            preStop:
+              exec: {command: [quorate, ensemble, can-stop, --wait, --timeout, "60"]}
           startupProbe:
             httpGet: {path: /startupz, port: admin}
             periodSeconds: 5

@@ -10,6 +10,8 @@ imagePullSecrets: []
 replicas: 3
 # The number of server lines in zoo.cfg; 0 means one per pod.
 servers: 0
+# The number of servers that vote; the others are observers. 0 means all.
+voters: 0
 # zab, raft, paxos or totem. Existing data needs `quorate migrate` before this can change.
 engine: zab
 # When servers without data found a new ensemble: all (if every server is running and has none),

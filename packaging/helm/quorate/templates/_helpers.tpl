@@ -85,7 +85,8 @@ jaas: {{ quote . }}
 {{- if lt $servers (int $values.replicas) }}{{ fail "servers must be 0, or at least replicas" }}{{ end }}
 {{- range $pod := until $servers }}
   {{- $host := printf "%s-%d.%s-peers.%s.svc.%s" $name $pod $name $.Release.Namespace $values.clusterDomain }}
-  {{- $_ := set $keys (printf "server.%d" (add1 $pod)) (printf "%s:2888:3888" $host) }}
+  {{- $role := lt $pod (int ($values.voters | default $servers)) | ternary "" ":observer" }}
+  {{- $_ := set $keys (printf "server.%d" (add1 $pod)) (printf "%s:2888:3888%s" $host $role) }}
 {{- end }}
 {{- with $values.bootstrap }}{{ $_ := set $keys "quorate.bootstrap" . }}{{ end }}
 {{- range $key, $value := $values.config }}{{ $_ := set $keys $key $value }}{{ end }}

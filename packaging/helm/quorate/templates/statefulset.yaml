@@ -20,8 +20,8 @@ spec:
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       {{- include "quorate.podSpec" . | nindent 6 }}
-      # Shutdown waits for a snapshot in progress.
-      terminationGracePeriodSeconds: 120
+      # Shutdown waits for the preStop hook, and for a snapshot in progress.
+      terminationGracePeriodSeconds: 180
       {{- with .Values.topologySpreadConstraints }}
       topologySpreadConstraints:
         {{- $own := dict "matchLabels" (include "quorate.selector" $ | fromYaml) }}
@@ -52,6 +52,13 @@ spec:
             - {name: election, containerPort: 3888}
             - {name: admin, containerPort: 8080}
             - {name: metrics, containerPort: 7000}
+          {{- /* With fewer servers, none can stop without an outage. */}}
+          {{- if ge (int (.Values.servers | default .Values.replicas)) 3 }}
+          lifecycle:
+            # A rolling restart does not notice if a pod that it has not reached yet is down.
+            preStop:
+              exec: {command: [quorate, ensemble, can-stop, --wait, --timeout, "60"]}
+          {{- end }}
           startupProbe:
             httpGet: {path: /startupz, port: admin}
             periodSeconds: 5
