@@ -51,7 +51,7 @@ fn the_answer_follows_the_members(kind: &Kind) -> Result<()> {
     expect(&ensemble, 8, 2, "no member 9")?;
     wait_until("the status is complete", || {
         let status: Value = serde_json::from_str(&ask(&ensemble, &["status", "--json"])?.1)?;
-        ensure!(status["voters"].to_string() == "[1,2,3]", "{status}");
+        ensure!(status["voters"] == serde_json::json!([1, 2, 3]), "{status}");
         let is_fine = |n: usize| {
             status["links"][n]["state"] == "up" && status["members"][n]["version"].is_string()
         };
