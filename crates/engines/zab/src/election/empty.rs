@@ -39,6 +39,11 @@ impl EmptyVoter {
         shows_history && !std::mem::replace(&mut self.has_seen_history, true)
     }
 
+    /// Forgets the voters whose votes the member has not compared in the round that it has joined.
+    pub(super) fn keep_votes(&mut self, is_compared: impl Fn(&NodeId) -> bool) {
+        self.present.retain(|voter, round| round.is_none() || is_compared(voter));
+    }
+
     /// Whether this member must abstain. An abstaining member sends no vote, and its promise does
     /// not count.
     pub(super) fn abstains(&self, core: &Core) -> bool {

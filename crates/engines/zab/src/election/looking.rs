@@ -205,7 +205,7 @@ impl Looking {
         out: &mut Vec<Output>,
     ) {
         let names_a_voter = heard.vote.zxid != NOT_INITIALISED && may_win(core, &heard.vote);
-        if names_a_voter && Vote::own(core) == Vote::NONE {
+        if names_a_voter && self.lacks_vote(core) {
             self.joinable.insert(from, (heard, now));
             self.join_voters(core, mesh, now, out);
         }
@@ -235,6 +235,11 @@ impl Looking {
         self.received.insert(from, heard);
     }
 
+    /// Whether the voters ignore this member's round, because it sends them no vote.
+    fn lacks_vote(&self, core: &Core) -> bool {
+        Vote::own(core) == Vote::NONE || self.empty.abstains(core)
+    }
+
     /// Moves a member that has no vote of its own into the latest round of any connected voter, and
     /// makes it echo the best vote of that round.
     ///
@@ -250,8 +255,10 @@ impl Looking {
     ///
     /// Deviation: ZooKeeper never returns to an earlier round.
     fn join_voters(&mut self, core: &mut Core, mesh: &mut Mesh, now: Time, out: &mut Vec<Output>) {
-        let lasts = core.limits.notify_max * 2;
-        self.joinable.retain(|voter, (_, at)| mesh.is_linked(*voter) && now.since(*at) <= lasts);
+        let (lasts, lacks_vote) = (core.limits.notify_max * 2, self.lacks_vote(core));
+        self.joinable.retain(|voter, (_, at)| {
+            lacks_vote && mesh.is_linked(*voter) && now.since(*at) <= lasts
+        });
         let words = self.joinable.iter().map(|(voter, (heard, _))| (*voter, *heard));
         let round = words.clone().map(|(_, heard)| heard.round).max();
         let Some(round) = round.filter(|round| *round != core.round) else {
@@ -265,6 +272,7 @@ impl Looking {
         self.back_at = None;
         core.round = round;
         self.received = words.filter(|(_, heard)| heard.round == round).collect();
+        self.empty.keep_votes(|voter| self.received.contains_key(voter));
         let votes = self.received.values().map(|heard| heard.vote);
         let better = |best: Vote, vote: Vote| if vote.beats(&best, core) { vote } else { best };
         self.proposal = votes.fold(Vote::NONE, better);
