@@ -114,6 +114,12 @@ impl Paxos {
         leader.peers.get(&node).is_some_and(|progress| progress.is_synced())
     }
 
+    /// The connected servers that wait to be added to the ensemble.
+    #[must_use]
+    pub fn joiners(&self) -> Vec<NodeId> {
+        self.core.links.joiners(self.members_in_force())
+    }
+
     /// This member's admission state.
     #[must_use]
     pub fn relations(&self) -> Relations {

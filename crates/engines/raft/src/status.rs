@@ -120,6 +120,12 @@ impl Raft {
         leader.peers.get(&node).is_some_and(|progress| progress.is_synced())
     }
 
+    /// The connected servers that wait to be added to the ensemble.
+    #[must_use]
+    pub fn joiners(&self) -> Vec<NodeId> {
+        self.core.links.joiners(self.members_in_force())
+    }
+
     /// This member's admission state.
     #[must_use]
     pub fn relations(&self) -> Relations {
@@ -142,6 +148,12 @@ impl Raft {
     #[must_use]
     pub fn members_in_force(&self) -> &Configuration {
         self.core.log.configuration().1
+    }
+
+    /// Whether [`Raft::members_in_force`] is committed.
+    #[must_use]
+    pub fn are_members_committed(&self) -> bool {
+        self.core.log.configuration().0 <= self.core.log.committed()
     }
 
     /// Whether the engine would accept a reconfiguration now: this member is primary, and no other

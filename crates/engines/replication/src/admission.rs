@@ -152,6 +152,11 @@ impl Admission {
         self.identity.stage == Stage::Empty
     }
 
+    /// Whether this member has started with an empty disk, and has never had a vote.
+    pub(crate) fn is_joining(&self) -> bool {
+        self.is_empty() || self.is_newcomer
+    }
+
     /// The identity of the ensemble, once it is final.
     #[must_use]
     pub fn identity(&self) -> Option<u64> {

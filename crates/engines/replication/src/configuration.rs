@@ -62,6 +62,11 @@ impl fmt::Display for ConfigurationError {
 
 impl std::error::Error for ConfigurationError {}
 
+/// Whether this is the wildcard address, which a member often lists as its own.
+pub(crate) fn is_wildcard(address: &str) -> bool {
+    ["0.0.0.0:", "[::]:"].iter().any(|any| address.starts_with(any))
+}
+
 impl Configuration {
     /// A configuration of these voters and learners, each with the addresses of its peer port.
     ///
@@ -141,11 +146,11 @@ impl Configuration {
 
     /// Whether there are exactly two voters. Both are then in every quorum, so each holds every
     /// decided entry. If one voter loses its disk, the other still has all decided entries, so the
-    /// lost voter's vote may still count.
+    /// lost voter's vote may still count. The same holds while the second voter is being added.
     #[must_use]
     #[inline]
     pub fn is_pair(&self) -> bool {
-        self.voters.len() == 2 && !self.is_joint()
+        self.voters.len() == 2 && self.outgoing().all(|node| self.voters.contains(&node))
     }
 
     /// The first step from this configuration to `target`. It is a joint configuration if the

@@ -251,9 +251,9 @@ impl Links {
 
     /// Closes the dialled connections to nodes that are no longer members.
     pub fn leave(&mut self, members: &Configuration, out: &mut Vec<Output>) {
-        // A member with an empty disk dials even before it is added, to learn which ensemble it
-        // belongs to.
-        let belongs = members.is_member(self.me) || self.admission.is_empty();
+        // A member with a new disk dials even before it is added, to learn which ensemble it
+        // belongs to, and to show that it is running.
+        let belongs = members.is_member(self.me) || self.admission.is_joining();
         let is_member = |node: NodeId| belongs && members.is_member(node);
         self.retry.retain(|node, _| is_member(*node));
         self.dial_at = self.dial_at.and(Some(Time::ZERO));

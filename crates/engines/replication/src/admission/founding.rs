@@ -6,6 +6,7 @@
 //! They resume when that voter joins with an empty disk.
 
 use super::{Admission, Effects, Peers, registers};
+use crate::configuration::is_wildcard;
 use crate::identity::{Identity, Stage, TOKENS_MAX};
 use crate::introduction::{Introduction, Roles};
 use base::{NodeId, Time};
@@ -98,10 +99,8 @@ impl Admission {
         peer: &Introduction,
         effects: &mut Effects<'_>,
     ) -> String {
-        // A member often lists its own address as the wildcard.
-        let is_wildcard = ["0.0.0.0:", "[::]:"].iter().any(|any| peer.addresses.starts_with(any));
         let has_same_lines = peer.initial.voters == Roles::of(&self.initial).voters
-            && (is_wildcard || peer.addresses == self.addresses_of(from));
+            && (is_wildcard(&peer.addresses) || peer.addresses == self.addresses_of(from));
         if has_same_lines && let Some(conflict) = self.note_rival(from, effects) {
             return conflict;
         }

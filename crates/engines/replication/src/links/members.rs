@@ -2,7 +2,7 @@
 //! configuration names it. A removed member is disconnected once its removal is final.
 
 use super::Links;
-use crate::configuration::Configuration;
+use crate::configuration::{Configuration, is_wildcard};
 use crate::outputs::emit;
 use base::{NodeId, Time};
 use broadcast::{Addresses, Output};
@@ -20,9 +20,10 @@ pub struct Roster<'a> {
 impl Links {
     /// Sets the addresses that override those in the log. Call it before the first dial.
     ///
-    /// If they include this member's own, they are taken as its whole configuration file. A member
-    /// that is then only in the log is not dialled until it has dialled this one. A copy of
-    /// a data directory that is started elsewhere would otherwise pose as the original.
+    /// If they include this member's own, they are taken as its whole configuration file. If that
+    /// file describes another place than the log does, a member that is only in the log is not
+    /// dialled until it has dialled this one. A copy of a data directory that is started elsewhere
+    /// would otherwise pose as the original.
     pub fn set_addresses(&mut self, addresses: BTreeMap<NodeId, Addresses>) {
         let is_file = addresses.contains_key(&self.me);
         self.listed = is_file.then(|| addresses.keys().copied().collect());
@@ -32,12 +33,22 @@ impl Links {
     /// Determines at the first dial which members are unlisted. Later members come from a live
     /// ensemble, and not from the files.
     pub(super) fn note_unlisted(&mut self, members: &Configuration) {
-        if let Some(listed) = self.listed.take() {
+        if let Some(listed) = self.listed.take().filter(|_| self.may_be_copy(members)) {
             let is_unlisted =
                 |node: &NodeId| !listed.contains(node) && self.either(*node).is_none();
             self.unconfirmed = members.members().filter(is_unlisted).collect();
         }
         self.unconfirmed.retain(|node| members.is_member(*node));
+    }
+
+    /// Whether the file lists only this member, or gives a member another address than the log. A
+    /// file that is merely older than the log does neither.
+    fn may_be_copy(&self, members: &Configuration) -> bool {
+        let has_moved = |(node, file): (&NodeId, &Addresses)| {
+            let is_listener = *node == self.me && file.iter().all(|address| is_wildcard(address));
+            !is_listener && members.addresses(*node).is_some_and(|logged| logged != file)
+        };
+        self.addresses.len() == 1 || self.addresses.iter().any(has_moved)
     }
 
     /// Whether the connections already match a configuration. `version` holds that configuration's
@@ -68,11 +79,11 @@ impl Links {
     }
 
     /// Dials the members whose retry is due, provided that this member is in the configuration or
-    /// has an empty disk. A member that has data but has not been added yet waits for the others to
-    /// dial it. A removed member keeps dialling until its removal is final.
+    /// is joining with a new disk. A member with earlier data that has not been added waits for the
+    /// others to dial it. A removed member keeps dialling until its removal is final.
     pub fn redial(&mut self, roster: Roster<'_>, now: Time, out: &mut Vec<Output>) {
         let belonged = roster.previous.is_some_and(|previous| previous.is_member(self.me));
-        if roster.members.is_member(self.me) || belonged || self.admission.is_empty() {
+        if roster.members.is_member(self.me) || belonged || self.admission.is_joining() {
             self.dial(roster.members, now, out);
         } else {
             self.forget_retries();

@@ -47,6 +47,14 @@ impl Links {
         Some(!peer.is_lost && peer.identity.stage != identity::Stage::Empty)
     }
 
+    /// The connected servers that run with this ensemble's identity, but are not among `members`.
+    #[must_use]
+    pub fn joiners(&self, members: &Configuration) -> Vec<NodeId> {
+        let has_joined = |peer: &Introduction| peer.identity.stage == identity::Stage::Final;
+        let peers = self.introductions().into_iter().filter(|(_, peer)| has_joined(peer));
+        peers.map(|(node, _)| node).filter(|node| !members.is_member(*node)).collect()
+    }
+
     /// The write quorum in a connected member's configuration file; 0 for a majority.
     #[must_use]
     pub fn peer_write_quorum(&self, node: NodeId) -> Option<u16> {

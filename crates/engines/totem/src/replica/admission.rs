@@ -42,6 +42,12 @@ impl Replica {
         self.serving_epoch().is_some_and(|epoch| epoch.members.contains(&node))
     }
 
+    /// The connected servers that wait to be added to the ensemble.
+    #[must_use]
+    pub fn joiners(&self) -> Vec<NodeId> {
+        self.links.joiners(self.members_in_force())
+    }
+
     /// The last configuration known to be committed.
     #[must_use]
     pub fn members_in_force(&self) -> &Configuration {

@@ -384,6 +384,11 @@ impl Replica {
         self.wanted = Some(target);
     }
 
+    /// Withdraws the configuration that the service wanted.
+    pub fn cancel_reconfiguration(&mut self) {
+        self.wanted = None;
+    }
+
     /// Reports that the service has applied everything up to `at`.
     pub fn applied(&mut self, now: Time, at: Zxid, out: &mut Vec<Output>) {
         self.applied = at;
