@@ -52,6 +52,20 @@ fn empty_members_vote_when_all_voters_take_part() {
 }
 
 #[test]
+fn abstaining_members_join_the_earlier_round_of_voters_that_have_restarted() {
+    let mut cluster = serving(4);
+    cluster.crash(1);
+    [3, 4].into_iter().for_each(|id| cluster.replace_disk(id));
+    cluster.settle();
+    [3, 4].into_iter().for_each(|id| cluster.restart(id));
+    cluster.settle();
+    assert_eq!(cluster.leader(), None);
+    cluster.crash(2);
+    assert_eq!(cluster.start_and_elect(&[1, 2]), 2);
+    cluster.assert_all(&["a"]);
+}
+
+#[test]
 fn members_whose_disks_were_replaced_one_after_the_other_vote_again() {
     for replace in [Cluster::replace_disk, Cluster::lose_disk] {
         let mut cluster = serving(3);
