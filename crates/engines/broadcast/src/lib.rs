@@ -33,7 +33,7 @@ pub use codec::ANNOUNCED;
 pub use contract::{Addresses, Channel, Context, Input, Item, LinkId, Output, Proposal};
 pub use inbound::Inbound;
 pub use items::{Entries, Items};
-pub use record::{Base, Log, Record, Slot, SlotKind};
+pub use record::{Base, DROPPED_AFTER, Log, Record, Slot, SlotKind};
 pub use settings::{Difference, Relations};
 pub use solo::Solo;
 #[allow(deprecated)]

@@ -72,6 +72,10 @@ impl Record {
     }
 }
 
+/// The register with which an engine asks the host to keep a copy of the records after a zxid or,
+/// in a journal of slots, after an index. It is not read at startup, and another record follows it.
+pub const DROPPED_AFTER: &str = "droppedAfter";
+
 /// A slot of an engine's own log. An engine uses slots if its log also holds entries that are not
 /// part of the total order, because such entries cannot be identified by a position alone.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]

@@ -29,6 +29,7 @@
 //! computed from exactly those slots.
 
 mod comparing;
+mod dropped;
 mod mark;
 mod records;
 mod votes;
@@ -43,6 +44,7 @@ use crate::value::{Payload, Value};
 use base::{Lsn, Zxid};
 use broadcast::{Base, Context, Item, Output, Record, Slot, SlotKind};
 use bytes::Bytes;
+use dropped::RecoveredVotes;
 use records::Records;
 use replication::{Configuration, Marks, Persisted, Retention};
 use std::collections::VecDeque;
@@ -90,6 +92,8 @@ pub(crate) struct Log {
     /// it.
     marks: Marks<Mark>,
     disk_base: u64,
+    /// The votes of an earlier run that were not known to be chosen, until a copy of them is kept.
+    recovered: Option<RecoveredVotes>,
     pub(crate) retention: Retention,
     names: fn(&[u8]) -> Option<Configuration>,
 }
@@ -123,11 +127,14 @@ impl Log {
             records: Records::behind(base.index),
             marks: Marks::default(),
             disk_base: mark.slot,
+            recovered: None,
             retention,
             names,
         };
         for slot in slots {
+            let index = slot.index;
             log.replay(slot)?;
+            log.note_recovered(index, chosen);
         }
         let mut known = Vec::new();
         while log.place.at < applied {
@@ -233,6 +240,9 @@ impl Log {
         out: &mut Vec<Output>,
     ) -> Lsn {
         base::test_assert!(run.first <= self.last() + 1, "the log has no gap");
+        if self.recovered.is_some() {
+            self.keep_replaced(&run, journal, out);
+        }
         let index = self.records.add(run.last(), run.bytes.len());
         let (period, at) = (run.ballot.round, run.last_at());
         let (kind, body) = (SlotKind::Control, run.bytes.clone());

@@ -12,13 +12,8 @@
 
 use crate::core::{Core, tell};
 use base::Zxid;
-use broadcast::{Output, Record};
+use broadcast::{DROPPED_AFTER, Output, Record};
 use trace::{Ensemble as Event, Notice};
-
-/// The register with which the engine asks the host to keep a copy of all transactions after a
-/// zxid. It is not read at startup. Only a member with
-/// [`Safeguards::with_ensemble_state`](crate::Safeguards::with_ensemble_state) sets it.
-pub const DROPPED_AFTER: &str = "droppedAfter";
 
 /// What a member needs to notice that it drops transactions.
 #[derive(Clone, Debug, Default, Hash)]

@@ -47,7 +47,6 @@ mod voters;
 mod tests;
 
 pub use config::{CURRENT_EPOCH, Config, Durable, Limits, ReadLogLimit};
-pub use dropped::DROPPED_AFTER;
 pub use engine::Zab;
 pub use identity::ENSEMBLE_ID;
 pub use safeguards::Safeguards;

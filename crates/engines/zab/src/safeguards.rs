@@ -42,7 +42,7 @@ impl Safeguards {
     /// provisional. Neither an edited file nor an ensemble that empty members have founded can then
     /// overwrite a history. `stored` is read from the text
     /// [`ENSEMBLE_STATE`](crate::ENSEMBLE_STATE). It requires [`Safeguards::with_identity`], and a
-    /// host that handles the register [`DROPPED_AFTER`](crate::DROPPED_AFTER).
+    /// host that handles the register [`DROPPED_AFTER`](broadcast::DROPPED_AFTER).
     #[must_use]
     pub fn with_ensemble_state(mut self, stored: EnsembleState) -> Safeguards {
         self.state = Some(stored);

@@ -38,7 +38,7 @@ pub enum Notice {
     /// The member drops transactions that it has applied, because its leader lacks them. It keeps a
     /// copy.
     Dropped {
-        /// The last transaction that stays.
+        /// The last transaction that is known to stay.
         after: Zxid,
         /// The last transaction that was applied.
         last: Zxid,

@@ -9,6 +9,7 @@
 mod adapter;
 mod elected;
 mod in_force;
+mod journal_engine;
 mod paxos;
 mod raft;
 mod solo;
@@ -21,6 +22,7 @@ use crate::recovery::RecoverError;
 use ::base::{Machine, NodeId, Rng, Time, Zxid};
 use broadcast::{Bootstrap, EngineKind, Item, LinkId, Log, Order, Output, Slot};
 use bytes::Bytes;
+pub(crate) use in_force::has_same_members;
 use keeper::Members;
 use std::fmt;
 use std::sync::Arc;
@@ -132,6 +134,10 @@ pub trait MemberEngine:
         let _ = members;
     }
 
+    /// For an engine that orders requests: the settings in the log disable reconfiguration, so the
+    /// membership of the last one no longer counts.
+    fn reconfig_disabled(&mut self) {}
+
     /// For an engine that orders requests: whether the last reconfiguration has taken effect. The
     /// client that requested it gets no response before that.
     fn has_reconfigured(&self) -> bool {
@@ -188,6 +194,12 @@ pub trait MemberEngine:
     /// Sets when this member founds an ensemble if it has no data.
     fn set_bootstrap(&mut self, now: Time, bootstrap: Bootstrap, out: &mut Vec<Output>) {
         let _ = (now, bootstrap, out);
+    }
+
+    /// The connected servers that are not members, and that the only voter may add as the second
+    /// one although they have not caught up.
+    fn joiners(&self) -> Vec<base::NodeId> {
+        Vec::new()
     }
 
     /// Whether the ensemble has admitted this member, and how its configuration differs from that

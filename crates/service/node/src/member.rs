@@ -7,6 +7,7 @@
 //! before its watchers are notified. Invariant: nothing is applied before the record that it
 //! depends on is durable.
 
+mod dropped;
 mod gates;
 mod limits;
 mod perform;
@@ -26,9 +27,11 @@ use crate::sends::{Sends, Sent};
 use crate::shared::Shared;
 use base::{Lsn, Machine, Rng, Time, WallTime, Zxid};
 use broadcast::{Item, Log, Order};
+use dropped::RecoveredEnd;
 use gates::Gated;
-use keeper::{Keeper, Members, Message, Outgoing, Section, Submissions};
-use std::collections::{BTreeSet, VecDeque};
+use keeper::{Keeper, Message, Outgoing, Section, Submissions};
+use show::members;
+use std::collections::VecDeque;
 use std::sync::Arc;
 use trace::Event;
 pub use transfer::Began;
@@ -96,6 +99,7 @@ pub struct Member<S> {
     unwritten: Option<Membership>,
     /// The last record that the engine persisted.
     persisted: Lsn,
+    recovered_end: Option<RecoveredEnd>,
     /// The wall time of the last input that had one.
     wall: WallTime,
     /// See [`Member::last_heartbeat`].
@@ -135,7 +139,7 @@ impl<S: Shared> Member<S> {
         let Start { replayed, accepted_epoch, current_epoch, recent, is_lost, log } = start;
         let keeper = Keeper::new(Arc::clone(&config.keeper), wall);
         let logged = settings::last_logged(&log);
-        let backlog = limits::backlog_of(&log);
+        let (backlog, recovered_end) = (limits::backlog_of(&log), RecoveredEnd::of(&log));
         let mut engine_out = Vec::new();
         let engine = shared.read(|tree| {
             config.engine.start(Beginning {
@@ -173,6 +177,7 @@ impl<S: Shared> Member<S> {
             transfer: Transfer::new(config.tree, config.field_size_max),
             unwritten: None,
             persisted: Lsn::ZERO,
+            recovered_end,
             wall,
             last_heartbeat: Time::ZERO,
             expiry_not_before: Time::ZERO,
@@ -285,6 +290,7 @@ impl<S: Shared> Member<S> {
         }
         self.show_followed(); // a ring has no event for a membership change
         self.follow_files(now);
+        self.keeper.set_joiners(self.engine.joiners());
         self.drive_engine(now, wall, broadcast::Input::TimerExpired, out);
     }
 
@@ -483,20 +489,6 @@ impl<S: Shared> Machine for Member<S> {
         match (keeper, self.engine.deadline()) {
             (Some(keeper), Some(engine)) => Some(keeper.min(engine)),
             (keeper, engine) => keeper.or(engine),
-        }
-    }
-}
-
-/// The membership state against which a reconfiguration is validated. If the engine orders
-/// requests, every member validates the request on delivery, and needs only the current
-/// configuration.
-fn members(engine: &dyn MemberEngine) -> Option<Members> {
-    match engine.order() {
-        Order::Transactions => engine.members(),
-        Order::Requests => {
-            let last_seen = engine.configuration()?.clone();
-            let (committed, synced) = (last_seen.version(), BTreeSet::new());
-            Some(Members { committed, last_seen, synced, knows_groups: false })
         }
     }
 }

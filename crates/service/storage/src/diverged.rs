@@ -41,7 +41,7 @@ pub fn set_diverged_aside<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Vec<PathBuf>
     let mut moved = Vec::new();
     for (parent, dir) in [(&dirs.data, dirs.snapshots()), (&dirs.log, dirs.logs())] {
         if disk.exists(&dir).at(&dir)? {
-            let aside = unused_name(disk, &dir)?;
+            let aside = unused_name(disk, &dir, "diverged")?;
             disk.rename(&dir, &aside).at(&dir)?;
             moved.push(aside);
         }
@@ -51,10 +51,11 @@ pub fn set_diverged_aside<D: Disk>(disk: &D, dirs: &Dirs) -> Result<Vec<PathBuf>
     Ok(moved)
 }
 
-fn unused_name<D: Disk>(disk: &D, dir: &Path) -> Result<PathBuf, Error> {
+/// The first name `DIR.KIND.N` that does not exist.
+pub(crate) fn unused_name<D: Disk>(disk: &D, dir: &Path, kind: &str) -> Result<PathBuf, Error> {
     let mut number = 1_u64;
     loop {
-        let name = dir.with_extension(format!("diverged.{number}"));
+        let name = dir.with_extension(format!("{kind}.{number}"));
         if !disk.exists(&name).at(&name)? {
             return Ok(name);
         }

@@ -60,6 +60,8 @@ impl<'a> OrderedRequest<'a> {
     pub const RECONFIG_WITHOUT_QUORUM: i32 = -1001;
     /// A reconfiguration that must fail, because a running member has disabled reconfiguration.
     pub const RECONFIG_DISABLED: i32 = -1002;
+    /// A reconfiguration that adds a second voter, which is running but is not a member yet.
+    pub const RECONFIG_WITH_JOINER: i32 = -1003;
 
     /// Reads a request and the identities of its client.
     ///

@@ -35,6 +35,8 @@ pub(super) struct InForce {
     /// The members of the current view, with the settings in their files; `None` while the engine
     /// is between two views.
     pub(super) files: Option<Files>,
+    /// See [`Keeper::set_joiners`].
+    pub(super) joiners: Vec<NodeId>,
     needs_review: bool,
     /// The last warning, so that it is not repeated in each view.
     warned: Option<String>,
@@ -49,6 +51,7 @@ impl InForce {
             rules: file.rules(),
             unknown: None,
             files: None,
+            joiners: Vec::new(),
             needs_review: false,
             warned: None,
             notices: SortedMap::new(),
@@ -62,6 +65,10 @@ impl InForce {
         }
         tree.set_owner_rules(self.config.owners);
         self.needs_review = true;
+    }
+
+    pub(super) fn is_joiner(&self, id: i64) -> bool {
+        self.joiners.contains(&NodeId(id.cast_unsigned()))
     }
 
     /// Whether clients may reconfigure the ensemble. They may not if any member's file disables
@@ -108,6 +115,19 @@ impl Keeper {
     /// engine has already left that view.
     pub fn set_files(&mut self, files: Option<Files>) {
         (self.service.in_force.files, self.service.in_force.needs_review) = (files, true);
+    }
+
+    /// Sets the running servers that the only member may add as the second voter, although they have
+    /// not caught up.
+    pub fn set_joiners(&mut self, joiners: Vec<NodeId>) {
+        self.service.in_force.joiners = joiners;
+    }
+
+    /// Whether reconfiguration is enabled in the settings that are recorded in the log.
+    #[must_use]
+    #[inline]
+    pub fn is_reconfig_in_force(&self) -> bool {
+        self.service.in_force.config.reconfig_enabled
     }
 
     /// Whether [`Keeper::review_settings`] must be called before the next request is prepared.

@@ -252,6 +252,7 @@ impl Primary {
             ephemeral_state,
             ids,
             members: moment.members,
+            is_joiner: &|id| service.in_force.is_joiner(id),
             reconfiguring: self.reconfigured > self.inflight.last_applied(),
             events: &mut events,
             size_max: service.write_limits.transaction_bytes,

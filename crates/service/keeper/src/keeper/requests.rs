@@ -239,7 +239,7 @@ impl Executed {
             Asker::Client | Asker::Member => state,
         };
         let is_reconfig =
-            op == OpCode::Reconfig.number() || op == OrderedRequest::RECONFIG_WITHOUT_QUORUM;
+            op == OpCode::Reconfig.number() || op < 0 && internal_op(op) == Ok(OpCode::Reconfig);
         let (members, body) =
             if is_reconfig { members(tree, op, body).unwrap_or_default() } else { (None, body) };
         let header = TxnHeader { client_id: session_id, cxid, zxid: at.0, time, op };
@@ -255,6 +255,7 @@ impl Executed {
             ephemeral_state,
             ids: &self.ids,
             members: &|| members.clone(),
+            is_joiner: &|_| op == OrderedRequest::RECONFIG_WITH_JOINER,
             reconfiguring: false,
             events: &mut self.events,
             // The log holds the request, not this transaction, and the proposer has admitted it.
@@ -269,7 +270,7 @@ impl Executed {
                 jute::put_int(out, held(timeout_ms, request.member, known));
                 return Ok(OpCode::CreateSession);
             }
-            match (asker, OpCode::from_number(op).map_or_else(|| refused(op), Ok)?) {
+            match (asker, OpCode::from_number(op).map_or_else(|| internal_op(op), Ok)?) {
                 (Asker::Member, OpCode::CloseSession) => {
                     let is_same = known.is_some() && Reader::new(body).int().ok() == known;
                     if !is_same {
@@ -309,9 +310,11 @@ impl Hold {
 /// reconfiguration that lacks a quorum is still validated like any other, so that its client gets
 /// errors in the usual order.
 #[cold]
-fn refused(op: i32) -> Result<OpCode, ErrorCode> {
+fn internal_op(op: i32) -> Result<OpCode, ErrorCode> {
     match op {
-        OrderedRequest::RECONFIG_WITHOUT_QUORUM => Ok(OpCode::Reconfig),
+        OrderedRequest::RECONFIG_WITHOUT_QUORUM | OrderedRequest::RECONFIG_WITH_JOINER => {
+            Ok(OpCode::Reconfig)
+        }
         OrderedRequest::RECONFIG_DISABLED => Err(ErrorCode::ReconfigDisabled),
         _ => Err(ErrorCode::Unimplemented),
     }

@@ -7,7 +7,7 @@
 //! operation number, so they reject the request too.
 
 use super::in_force::InForce;
-use crate::prepare::next_members;
+use crate::prepare::{next_members, second_voter};
 use base::NodeId;
 use broadcast::Item;
 use jute::{Decode, Reader};
@@ -21,24 +21,30 @@ pub(super) fn vetted(in_force: &InForce, item: &Item) -> Item {
     let (request, ids) = OrderedRequest::decode(item).expect("this member has written it");
     let op = if !in_force.allows_reconfig() {
         OrderedRequest::RECONFIG_DISABLED
-    } else if lacks_quorum(in_force, request.body) == Some(true) {
-        OrderedRequest::RECONFIG_WITHOUT_QUORUM
+    } else if let Some(op) = without_quorum(in_force, request.body) {
+        op
     } else {
         return item.clone();
     };
-    let mut refused = Vec::new();
-    OrderedRequest { op, ..request }.encode(&ids.to_vec(), &mut refused);
-    refused.into()
+    let mut marked = Vec::new();
+    OrderedRequest { op, ..request }.encode(&ids.to_vec(), &mut marked);
+    marked.into()
 }
 
-/// `Some(true)` if the members of the view do not form a quorum of the new configuration. `None` if
-/// the members are unknown, or if the request is invalid; executing an invalid request reports the
-/// error.
-fn lacks_quorum(in_force: &InForce, body: &[u8]) -> Option<bool> {
+/// The operation number for a request whose new configuration has no quorum among the members of
+/// the view. `None` if it has one, if the members are unknown, or if the request is invalid;
+/// executing an invalid request reports the error.
+fn without_quorum(in_force: &InForce, body: &[u8]) -> Option<i32> {
     let running = in_force.files.as_ref().filter(|files| !files.is_empty())?;
     let mut reader = Reader::new(body);
     let known = Membership::of_text(reader.buffer().ok()??, true)?;
     let request = ReconfigRequest::decode(&mut reader).ok()?;
     let next = next_members(&request, &known, &in_force.config.membership).ok()?;
-    Some(!next.is_quorum_where(|id| running.contains_key(&NodeId(id.cast_unsigned()))))
+    if next.is_quorum_where(|id| running.contains_key(&NodeId(id.cast_unsigned()))) {
+        None
+    } else if second_voter(&known, &next).is_some_and(|id| in_force.is_joiner(id)) {
+        Some(OrderedRequest::RECONFIG_WITH_JOINER)
+    } else {
+        Some(OrderedRequest::RECONFIG_WITHOUT_QUORUM)
+    }
 }

@@ -16,7 +16,7 @@ mod session;
 
 pub(crate) use changes::Changes;
 pub(crate) use multi::{SubRequest, makes_ephemeral, read_multi};
-pub(crate) use reconfig::next_members;
+pub(crate) use reconfig::{next_members, second_voter};
 
 use crate::{AskMembers, Config, Ids};
 use auth::{Fixed, InvalidAcl};
@@ -44,6 +44,8 @@ pub(crate) struct Preparation<'a> {
     pub(crate) ephemeral_state: Result<(), ErrorCode>,
     pub(crate) ids: &'a Ids,
     pub(crate) members: AskMembers<'a>,
+    /// Whether this server may become the second voter before it has caught up.
+    pub(crate) is_joiner: &'a dyn Fn(i64) -> bool,
     /// Whether a reconfiguration is pending.
     pub(crate) reconfiguring: bool,
     /// Events for the operator, for example that the request exceeds a soft quota.

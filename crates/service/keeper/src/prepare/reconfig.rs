@@ -33,7 +33,9 @@ impl Preparation<'_> {
         if next.has_groups() && !members.knows_groups {
             return Err(ErrorCode::BadArguments);
         }
-        if !next.is_quorum_where(|id| members.synced.contains(&id)) {
+        if !next.is_quorum_where(|id| members.synced.contains(&id))
+            && !second_voter(&members.last_seen, &next).is_some_and(self.is_joiner)
+        {
             return Err(ErrorCode::NewConfigNoQuorum);
         }
         let (mut node, place) = self.node(CONFIG_PATH)?;
@@ -64,4 +66,13 @@ pub(crate) fn next_members(
         None => last_seen.with_joiners_leavers(joining, leaving, rules),
     };
     next.map_err(|error| error.problem.error_code())
+}
+
+/// The new voter, if the change only adds it to an ensemble of one member. Every quorum then
+/// includes that member, so the new voter can count before it has caught up.
+pub(crate) fn second_voter(before: &Membership, next: &Membership) -> Option<i64> {
+    let members: Vec<i64> = before.voters().chain(before.observers()).collect();
+    let [only] = members[..] else { return None };
+    let is_pair = next.voters().count() == 2 && next.is_voter(only);
+    next.voters().find(|id| is_pair && *id != only)
 }

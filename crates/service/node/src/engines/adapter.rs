@@ -60,6 +60,10 @@ macro_rules! delegate {
             Self::members_in_force(self)
         }
 
+        fn joiners(&self) -> Vec<base::NodeId> {
+            Self::joiners(self)
+        }
+
         fn view(&self) -> trace::view::RoleView {
             Self::view(self)
         }

@@ -8,120 +8,24 @@
 //! groups and weights are refused.
 //!
 //! Only the engine's log determines the voters. Without `reconfigEnabled`, the engine changes the
-//! voters in the log to match the configuration files. Member addresses are stored in both the log
-//! and the file, and the addresses in the file are used until the log has newer ones. So even if
-//! all members move to new addresses, they find each other through their updated files, as with
-//! ZAB.
+//! voters in the log to match the configuration files, and that outdates the last reconfiguration.
+//! Member addresses are stored in both the log and the file, and the addresses in the file are used
+//! until the log has newer ones. So even if all members move to new addresses, they find each other
+//! through their updated files, as with ZAB.
 
 use super::in_force::{committed, is_later, of_engine};
+use super::journal_engine::{Activity, JournalEngine};
 use super::{Beginning, MemberEngine, shown};
 use base::{Machine, NodeId, Rng, Time, Zxid};
 use broadcast::{Addresses, Input, LinkId, Log, Order, Output, Slot};
 use keeper::Members;
 use replication::{Configuration, ConfigurationError, Profile, Relations};
-use sorted::SortedMap;
 use std::collections::BTreeMap;
 use std::fmt;
 use trace::view::RoleView;
 use trace::{Ensemble, Event};
 use tree::Tree;
 use wire::quorum::{Membership, PeerState, Server, Status};
-
-/// An engine with an elected leader, with the queries that the service needs beyond the contract.
-pub(super) trait JournalEngine:
-    Machine<Input = Input, Output = Output> + fmt::Debug + Send
-{
-    /// Whether the engine orders transactions or requests.
-    const ORDER: Order = Order::Transactions;
-
-    /// Notifies the engine that the service has applied a reconfiguration. Only needed by engines
-    /// that cannot recognize a reconfiguration in a log entry.
-    fn reconfigure(&mut self, target: Configuration) {
-        let _ = target;
-    }
-
-    /// Notifies the engine that the service has applied everything up to `at`.
-    fn applied(&mut self, now: Time, at: Zxid, out: &mut Vec<Output>) {
-        let _ = (now, at, out);
-    }
-
-    /// Whether the membership in effect consists of exactly these members. Only for engines that
-    /// implement [`JournalEngine::reconfigure`].
-    fn has_members(&self, named: &Configuration) -> bool {
-        let _ = named;
-        true
-    }
-
-    /// As [`MemberEngine::replica`].
-    fn replica(&self) -> Option<&totem::replica::Replica> {
-        None
-    }
-
-    /// As [`MemberEngine::replica_mut`].
-    fn replica_mut(&mut self) -> Option<&mut totem::replica::Replica> {
-        None
-    }
-
-    /// The member's current status. It copies the configuration.
-    fn standing(&self) -> EngineStatus;
-
-    /// As [`MemberEngine::view`].
-    fn view(&self) -> RoleView;
-
-    /// The leader, if the member knows one. This may be the member itself.
-    fn leader(&self) -> Option<NodeId>;
-
-    /// The last zxid that the member knows to be decided.
-    fn committed_at(&self) -> Zxid;
-
-    /// The follower on this connection, and the zxid up to which the follower's log matches this
-    /// leader's.
-    fn learner(&self, link: LinkId) -> Option<(NodeId, Zxid)>;
-
-    /// The configuration that the engine uses for quorums.
-    fn members_in_force(&self) -> &Configuration;
-
-    /// As [`MemberEngine::relations`].
-    fn relations(&self) -> Relations;
-
-    /// Passes the content of the configuration file to the engine.
-    fn set_profile(&mut self, profile: Profile, out: &mut Vec<Output>);
-
-    /// As [`MemberEngine::set_bootstrap`].
-    fn set_bootstrap(&mut self, bootstrap: broadcast::Bootstrap, now: Time);
-
-    /// Whether a reconfiguration is possible now.
-    fn may_reconfigure(&self) -> bool;
-
-    /// Uses the addresses in the log from now on, instead of those in the file.
-    fn follow_addresses_of_log(&mut self);
-
-    /// Calls `take` for each transaction that a journal record holds.
-    fn each_item(record: &Slot, take: &mut dyn FnMut(Zxid, &[u8])) {
-        record.entries().for_each(|(at, item)| take(at, item));
-    }
-}
-
-/// The engine-independent status of a member.
-#[derive(Clone, Debug)]
-pub(super) struct EngineStatus {
-    pub(super) activity: Activity,
-    /// Whether its service may serve clients.
-    pub(super) serving: bool,
-    /// The configuration in effect according to the log.
-    pub(super) configuration: Configuration,
-    /// On a leader: each other member's progress, and whether it is in sync.
-    pub(super) followers: SortedMap<NodeId, (u64, bool)>,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Activity {
-    Leads,
-    Follows,
-    /// The member is a candidate in an election.
-    Stands,
-    Silent,
-}
 
 /// A running engine, with the membership that it has delivered.
 pub(super) struct Elected<E> {
@@ -133,6 +37,11 @@ pub(super) struct Elected<E> {
     /// are then never used.
     is_static: bool,
     committed: Membership,
+    /// For an engine that orders requests: whether reconfiguration has been disabled in the log
+    /// since the last one. The files may have changed the members in the meantime.
+    was_disabled: bool,
+    /// The last position that the engine has delivered, or that the tree had from a snapshot.
+    delivered: Zxid,
     /// A newly delivered membership. It is kept until [`MemberEngine::take_changed`] returns it.
     changed: Option<Membership>,
     /// Whether the engine has changed its membership to match the files since the last
@@ -190,25 +99,38 @@ impl<E: JournalEngine> Elected<E> {
             initial,
             is_static,
             committed,
+            was_disabled: false,
+            delivered: tree.last_zxid(),
             changed: None,
             has_followed: false,
         };
         elected.want();
-        elected.show_engines_members();
         // Recovery may immediately deliver decided entries that the tree does not contain yet.
         elected.delivered(&out[before..known]);
+        elected.show_engines_members();
         Ok(elected)
     }
 
-    /// Adopts the engine's membership if the configuration is static. In that mode the engine
-    /// changes its members itself, without a transaction.
+    /// Adopts the engine's membership if the engine has changed it to match the files, which it does
+    /// without a transaction.
     fn show_engines_members(&mut self) {
-        if self.is_static
+        if (self.is_static || self.may_be_outdated())
             && let Some(now) =
                 of_engine(self.engine.members_in_force(), &self.initial, &self.committed)
         {
+            self.changed = (!self.is_static).then(|| now.clone());
             (self.committed, self.has_followed) = (now, true);
         }
+    }
+
+    /// Whether a difference from the engine's members means that the last reconfiguration is older
+    /// than a change of the files, and not that a reconfiguration is in progress.
+    fn may_be_outdated(&self) -> bool {
+        self.committed.version() > 0
+            && match E::ORDER {
+                Order::Requests => self.was_disabled,
+                Order::Transactions => self.engine.has_delivered_members(self.delivered),
+            }
     }
 
     /// Adopts the memberships in delivered entries.
@@ -217,9 +139,9 @@ impl<E: JournalEngine> Elected<E> {
             return; // their effect is unknown until they are applied
         }
         for output in outputs {
-            if let Output::Deliver { item, .. } = output
-                && let Some(membership) = Membership::of_entry(item, true)
-            {
+            let Output::Deliver { at, item, .. } = output else { continue };
+            self.delivered = *at;
+            if let Some(membership) = Membership::of_entry(item, true) {
                 self.take(Some(membership));
             }
         }
@@ -238,6 +160,7 @@ impl<E: JournalEngine> Elected<E> {
     /// Adopts the membership that the tree shows. `None` means that the membership in the
     /// configuration file still applies.
     fn take(&mut self, shown: Option<Membership>) {
+        self.was_disabled = false;
         let is_later = shown.as_ref().is_some_and(|shown| is_later(shown, &self.initial));
         if is_later && !self.is_static {
             self.engine.follow_addresses_of_log();
@@ -276,7 +199,13 @@ impl<E: JournalEngine> MemberEngine for Elected<E> {
         self.engine.applied(now, at, out);
     }
 
+    fn reconfig_disabled(&mut self) {
+        self.was_disabled = true;
+        self.engine.cancel_reconfiguration();
+    }
+
     fn replaced(&mut self, tree: &Tree) {
+        self.delivered = tree.last_zxid();
         self.take(shown(tree));
         self.want();
     }
@@ -300,6 +229,11 @@ impl<E: JournalEngine> MemberEngine for Elected<E> {
 
     fn set_bootstrap(&mut self, now: Time, bootstrap: broadcast::Bootstrap, _: &mut Vec<Output>) {
         self.engine.set_bootstrap(bootstrap, now);
+    }
+
+    fn joiners(&self) -> Vec<NodeId> {
+        let is_alone = self.committed.voters().count() == 1;
+        if is_alone { self.engine.joiners() } else { Vec::new() }
     }
 
     fn relations(&self) -> Option<Relations> {
@@ -409,6 +343,9 @@ impl<E: JournalEngine> Machine for Elected<E> {
         let before = out.len();
         self.engine.handle(now, input, out);
         self.delivered(&out[before..]);
+        if !self.is_static {
+            self.show_engines_members();
+        }
     }
 
     fn deadline(&self) -> Option<Time> {

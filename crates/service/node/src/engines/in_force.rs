@@ -11,6 +11,11 @@ pub(super) fn is_later(shown: &Membership, file: &Membership) -> bool {
     shown.version() > file.version()
 }
 
+/// Whether both have the same voters and observers, at whatever addresses.
+pub(crate) fn has_same_members(one: &Membership, other: &Membership) -> bool {
+    one.voters().eq(other.voters()) && one.observers().eq(other.observers())
+}
+
 /// The membership in effect, which is normally the one in the tree. The addresses in the file
 /// replace those in the tree if two conditions both hold: the file lists the same members, and the
 /// tree's membership is not newer than the file's. With a static configuration, the first condition
@@ -21,8 +26,7 @@ pub(super) fn committed(
     is_static: bool,
 ) -> Membership {
     let Some(shown) = shown else { return file.clone() };
-    let is_same = shown.voters().eq(file.voters()) && shown.observers().eq(file.observers());
-    if is_same && (is_static || !is_later(&shown, file)) {
+    if has_same_members(&shown, file) && (is_static || !is_later(&shown, file)) {
         return file.clone().with_version(shown.version());
     }
     shown

@@ -1,7 +1,8 @@
 //! The adapter for Paxos.
 
 use super::adapter::{delegate, engine_config};
-use super::elected::{Activity, Elected, EngineStatus, JournalEngine, configuration, named};
+use super::elected::{Elected, configuration, named};
+use super::journal_engine::{Activity, EngineStatus, JournalEngine};
 use super::{Beginning, MemberEngine, StartEngine, StoppedLog};
 use crate::recovery::RecoverError;
 use base::{NodeId, Rng, Time, Zxid};

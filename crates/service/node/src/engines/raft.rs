@@ -1,7 +1,8 @@
 //! The adapter for Raft.
 
 use super::adapter::{delegate, engine_config};
-use super::elected::{Activity, Elected, EngineStatus, JournalEngine, configuration, named};
+use super::elected::{Elected, configuration, named};
+use super::journal_engine::{Activity, EngineStatus, JournalEngine};
 use super::{Beginning, MemberEngine, StartEngine, StoppedLog, last_entry};
 use crate::recovery::RecoverError;
 use base::{NodeId, Rng, Time, Zxid};
@@ -16,6 +17,11 @@ impl JournalEngine for Raft {
 
     fn committed_at(&self) -> Zxid {
         Raft::committed_at(self)
+    }
+
+    /// Raft uses a configuration before it is committed.
+    fn has_delivered_members(&self, delivered: Zxid) -> bool {
+        self.committed_at() == delivered && self.are_members_committed()
     }
 }
 

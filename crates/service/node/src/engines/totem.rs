@@ -1,7 +1,8 @@
 //! The adapter for Totem, in which every member orders its own clients' requests.
 
 use super::adapter::{delegate, engine_config};
-use super::elected::{Activity, Elected, EngineStatus, JournalEngine, configuration};
+use super::elected::{Elected, configuration};
+use super::journal_engine::{Activity, EngineStatus, JournalEngine};
 use super::{Beginning, MemberEngine, StartEngine, StoppedLog, last_entry};
 use crate::recovery::RecoverError;
 use base::{NodeId, Rng, Time, Zxid};
@@ -20,6 +21,10 @@ impl JournalEngine for Replica {
 
     fn reconfigure(&mut self, target: Configuration) {
         Replica::reconfigure(self, target);
+    }
+
+    fn cancel_reconfiguration(&mut self) {
+        Replica::cancel_reconfiguration(self);
     }
 
     fn applied(&mut self, now: Time, at: Zxid, out: &mut Vec<Output>) {

@@ -75,6 +75,10 @@ impl<D: Disk> Slots<D> {
                 self.announced = Some(base);
                 lsn
             }
+            Output::Register { name: broadcast::DROPPED_AFTER, value, .. } => {
+                self.journal.keep_dropped(Zxid(value)).inspect_err(|_| self.journal.fail())?;
+                return Ok(Performed::Done);
+            }
             Output::Register { lsn, name, value } => {
                 self.append(&Record::Register { name, value })?;
                 lsn

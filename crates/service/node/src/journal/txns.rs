@@ -44,7 +44,7 @@ impl<D: Disk> Txns<D> {
                 // reload that follows then reports the problem.
                 log.truncate(&files.dirs, to, files.read).map(|_| ())
             }),
-            Output::Register { lsn, name: zab::DROPPED_AFTER, value } => {
+            Output::Register { lsn, name: broadcast::DROPPED_AFTER, value } => {
                 self.rarely(lsn, |log, files| {
                     log.commit()?;
                     storage::keep_dropped(&files.disk, &files.dirs, Zxid(value), files.read)

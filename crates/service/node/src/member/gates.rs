@@ -2,7 +2,7 @@
 //! this server's disk, and later outputs wait behind the delivery.
 
 use super::{Member, settings};
-use crate::engines::{MemberEngine, shown};
+use crate::engines::{MemberEngine, has_same_members, shown};
 use crate::shared::Shared;
 use base::{Lsn, Time, WallTime, Zxid};
 use broadcast::{Context, Item, Order};
@@ -11,6 +11,7 @@ use keeper::Section;
 use std::collections::BTreeSet;
 use trace::{Ensemble, Event, Notice};
 use tree::{CONFIG_PATH, Tree};
+use wire::quorum::Membership;
 
 /// An engine output for the service, queued in order. A delivery waits until its record is durable,
 /// and all later outputs wait with it. Otherwise the service would see events before the changes
@@ -119,6 +120,9 @@ impl<S: Shared> Member<S> {
                             applied = Some(at);
                             keeper.deliver(&mut section, at, context, &item);
                             keeper.check_dissent(&mut section, |ids| is_quorum(&**engine, ids));
+                            if keeper.settings_need_review() && !keeper.is_reconfig_in_force() {
+                                engine.reconfig_disabled();
+                            }
                         }
                     },
                     Gated::Message(message) => keeper.answered(&mut section, &message),
@@ -140,9 +144,7 @@ impl<S: Shared> Member<S> {
                         *settled = true;
                     }
                     Gated::Configuration { version, text } => {
-                        let is_older = order == Order::Requests
-                            && shown(section.tree).is_some_and(|m| m.version() >= version.0);
-                        if !is_older {
+                        if order == Order::Transactions || is_news(section.tree, version, &text) {
                             show_configuration(section.tree, version, text.as_bytes(), wall);
                         }
                     }
@@ -173,6 +175,16 @@ impl<S: Shared> Member<S> {
 fn is_quorum(engine: &dyn MemberEngine, ids: &BTreeSet<u8>) -> bool {
     let is_named = |voter: &i64| ids.contains(&voter.to_le_bytes()[0]);
     engine.configuration().is_some_and(|all| all.is_quorum(all.voters().filter(is_named)))
+}
+
+/// Whether a configuration is later than the one in the tree. A change of members that follows the
+/// files keeps the version.
+fn is_news(tree: &Tree, version: Zxid, text: &str) -> bool {
+    let Some(shown) = shown(tree) else { return true };
+    let differs = |new: Membership| !has_same_members(&new, &shown);
+    shown.version() < version.0
+        || shown.version() == version.0
+            && Membership::of_text(text.as_bytes(), true).is_some_and(differs)
 }
 
 /// Writes the configuration into this member's tree, unless an entry has already put it there.

@@ -201,6 +201,9 @@ impl<S: Shared> Member<S> {
     }
 
     fn persist(&mut self, now: Time, lsn: Lsn, record: Record, out: &mut Vec<Output>) {
+        if matches!(record, Record::Cut { .. } | Record::Announced(_)) {
+            self.keep_dropped(&record, out);
+        }
         self.persisted = lsn;
         let is_due = self.logged(&record);
         out.push(match record {
@@ -242,6 +245,7 @@ impl<S: Shared> Member<S> {
     pub(super) fn keep_configuration(&mut self, out: &mut Vec<Output>) {
         if let Some(changed) = self.engine.take_changed() {
             self.unwritten = Some(changed);
+            self.show_followed();
         }
         if let Some(changed) = self.unwritten.take_if(|_| self.engine.has_reconfigured()) {
             let (lsn, text) = (self.persisted, Some(changed.to_string()));

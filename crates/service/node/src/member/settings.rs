@@ -76,6 +76,9 @@ impl<S: Shared> Member<S> {
             );
             return engine_out.push(Output::Fatal { reason });
         }
+        if !keeper.is_reconfig_in_force() {
+            engine.reconfig_disabled();
+        }
         let Some(replica) = engine.replica_mut() else { return };
         if let Some(recorded) = &recorded {
             replica.set_origin(now, &recorded.origin, Evidence::State, engine_out);

@@ -3,9 +3,12 @@
 
 use super::Member;
 use crate::contract::Output;
+use crate::engines::MemberEngine;
 use crate::shared::Shared;
 use base::{NodeId, Time, Zxid};
 use broadcast::{LinkId, Order};
+use keeper::Members;
+use std::collections::BTreeSet;
 use wire::quorum::{Membership, Status};
 
 impl<S: Shared> Member<S> {
@@ -93,5 +96,19 @@ impl<S: Shared> Member<S> {
     #[must_use]
     pub fn successor(&self) -> Option<NodeId> {
         self.engine.successor()
+    }
+}
+
+/// The membership state against which a reconfiguration is validated. If the engine orders
+/// requests, every member validates the request on delivery, and needs only the current
+/// configuration.
+pub(super) fn members(engine: &dyn MemberEngine) -> Option<Members> {
+    match engine.order() {
+        Order::Transactions => engine.members(),
+        Order::Requests => {
+            let last_seen = engine.configuration()?.clone();
+            let (committed, synced) = (last_seen.version(), BTreeSet::new());
+            Some(Members { committed, last_seen, synced, knows_groups: false })
+        }
     }
 }

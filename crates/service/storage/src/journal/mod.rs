@@ -26,6 +26,7 @@
 
 mod batch;
 mod compact;
+mod copy;
 mod entries;
 mod format;
 mod header;

@@ -145,6 +145,7 @@ fn request_line(at: Zxid, item: &[u8]) -> Option<String> {
     let OrderedRequest { member, session_id, cxid, op, body, .. } = request;
     let op = match op {
         OrderedRequest::SETTINGS => "Settings".to_owned(),
+        OrderedRequest::RECONFIG_WITH_JOINER => "Reconfig".to_owned(),
         OrderedRequest::RECONFIG_WITHOUT_QUORUM | OrderedRequest::RECONFIG_DISABLED => {
             "RefusedReconfig".to_owned()
         }

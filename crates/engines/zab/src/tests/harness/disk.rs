@@ -97,7 +97,7 @@ impl Disk {
                 }
             }
             Record::Truncate { to } => self.entries.retain(|(at, _)| *at <= to),
-            Record::Register { name: crate::DROPPED_AFTER, value } => {
+            Record::Register { name: broadcast::DROPPED_AFTER, value } => {
                 self.dropped.extend(self.entries.iter().filter(|(at, _)| at.0 > value).cloned());
             }
             Record::Register { name, value } => {

@@ -47,19 +47,23 @@ impl Kept {
         if version > 0 {
             apply(&mut tree, &record(version, 0, reconfig(&membership.to_string())));
         }
-        let applied = tree.last_zxid();
-        let started = start(&tree, Log { applied, ..Log::default() }, membership, true);
-        let base = started.out.iter().find_map(|output| {
-            let Output::Persist { record: Record::Base(base), .. } = output else { return None };
-            Some(base.clone())
-        });
-        Kept { base: base.expect("it is written first"), tree }
+        Kept { base: first_base(&tree, membership), tree }
     }
 
     fn start(&self, file: Membership, is_static: bool) -> Started {
         let (base, applied) = (Some(self.base.clone()), self.tree.last_zxid());
         start(&self.tree, Log { base, applied, ..Log::default() }, file, is_static)
     }
+}
+
+/// The start of the log that a member with this file writes.
+fn first_base(tree: &Tree, file: Membership) -> Base {
+    let started = start(tree, Log { applied: tree.last_zxid(), ..Log::default() }, file, true);
+    let base = started.out.iter().find_map(|output| {
+        let Output::Persist { record: Record::Base(base), .. } = output else { return None };
+        Some(base.clone())
+    });
+    base.expect("it is written first")
 }
 
 fn start(tree: &Tree, log: Log, file: Membership, is_static: bool) -> Started {
@@ -182,4 +186,15 @@ fn the_journal_determines_the_voters() {
     assert_eq!(started.addresses(), ["new2:1"], "the unlisted voter must dial first");
     assert_eq!(*started.engine.configuration().unwrap(), members("old", 5));
     assert_eq!(MemberEngine::committed(&started.engine), Some(Zxid(5)));
+}
+
+#[test]
+fn members_that_the_files_have_set_outlast_an_earlier_reconfiguration() {
+    let four = format!("server.4=old4:1:2:participant;0.0.0.0:3\n{}", members("old", 0));
+    let four = Membership::of_text(four.as_bytes(), true).unwrap();
+    let mut kept = Kept::new(5);
+    kept.base = first_base(&kept.tree, four.clone());
+    let mut started = kept.start(four, false);
+    assert!(started.engine.configuration().unwrap().voters().eq(1..=4));
+    assert!(started.engine.take_changed().unwrap().voters().eq(1..=4), "for the dynamic file");
 }

@@ -1,0 +1,54 @@
+//! Keeps a copy of the votes of an earlier run before other values replace them.
+//!
+//! A member stores only from time to time which slots are chosen, so it may have applied these
+//! values. They are normally proposals that were never chosen, but if other members have lost data,
+//! they may be the only copy of acknowledged writes.
+
+use super::Log;
+use crate::run::Run;
+use broadcast::{DROPPED_AFTER, Output, Record};
+use replication::Persisted;
+use trace::{Ensemble, Notice};
+
+/// Where the open votes of an earlier run are.
+#[derive(Clone, Copy, Debug, Hash)]
+pub(super) struct RecoveredVotes {
+    /// The index of the first journal record that may hold one.
+    first_record: u64,
+    last_slot: u64,
+}
+
+impl Log {
+    /// Call it after replaying the record at `index`. The slots up to `chosen` are not open.
+    pub(super) fn note_recovered(&mut self, index: u64, chosen: u64) {
+        if self.last() > chosen {
+            let first_record = self.recovered.map_or(index, |votes| votes.first_record);
+            self.recovered = Some(RecoveredVotes { first_record, last_slot: self.last() });
+        }
+    }
+
+    /// Has the host keep a copy if this run replaces a recovered item with another value.
+    #[cold]
+    pub(super) fn keep_replaced(
+        &mut self,
+        run: &Run,
+        journal: &mut Persisted,
+        out: &mut Vec<Output>,
+    ) {
+        self.recovered.take_if(|votes| votes.last_slot <= self.chosen);
+        let Some(RecoveredVotes { first_record, last_slot }) = self.recovered else { return };
+        let mut open = run.seen().filter(|(slot, _)| (self.chosen + 1..=last_slot).contains(slot));
+        let replaces_item = open.any(|(slot, new)| {
+            let old = self.votes.from(slot).next().map(|vote| vote.value);
+            old.is_some_and(|old| old.item().is_some() && old.origin != new.origin)
+        });
+        if replaces_item {
+            self.recovered = None;
+            let value = (first_record - 1).cast_signed();
+            journal.persist(Record::Register { name: DROPPED_AFTER, value }, out);
+            let (after, last) = (self.place.at, self.at(last_slot));
+            let notice = Notice::Dropped { after, last, committed: false };
+            replication::emit(Ensemble::Notice(notice), out);
+        }
+    }
+}

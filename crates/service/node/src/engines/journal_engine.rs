@@ -1,0 +1,118 @@
+//! What the adapter [`super::elected`] needs from Raft, Paxos and Totem.
+
+#[cfg(doc)]
+use super::MemberEngine;
+use base::{Machine, NodeId, Time, Zxid};
+use broadcast::{Input, LinkId, Order, Output, Slot};
+use replication::{Configuration, Profile, Relations};
+use sorted::SortedMap;
+use std::fmt;
+use trace::view::RoleView;
+
+/// An engine with an elected leader, with the queries that the service needs beyond the contract.
+pub(super) trait JournalEngine:
+    Machine<Input = Input, Output = Output> + fmt::Debug + Send
+{
+    /// Whether the engine orders transactions or requests.
+    const ORDER: Order = Order::Transactions;
+
+    /// Notifies the engine that the service has applied a reconfiguration. Only needed by engines
+    /// that cannot recognize a reconfiguration in a log entry.
+    fn reconfigure(&mut self, target: Configuration) {
+        let _ = target;
+    }
+
+    /// Withdraws the last [`JournalEngine::reconfigure`].
+    fn cancel_reconfiguration(&mut self) {}
+
+    /// Notifies the engine that the service has applied everything up to `at`.
+    fn applied(&mut self, now: Time, at: Zxid, out: &mut Vec<Output>) {
+        let _ = (now, at, out);
+    }
+
+    /// Whether the membership in effect consists of exactly these members. Only for engines that
+    /// implement [`JournalEngine::reconfigure`].
+    fn has_members(&self, named: &Configuration) -> bool {
+        let _ = named;
+        true
+    }
+
+    /// As [`MemberEngine::replica`].
+    fn replica(&self) -> Option<&totem::replica::Replica> {
+        None
+    }
+
+    /// As [`MemberEngine::replica_mut`].
+    fn replica_mut(&mut self) -> Option<&mut totem::replica::Replica> {
+        None
+    }
+
+    /// The member's current status. It copies the configuration.
+    fn standing(&self) -> EngineStatus;
+
+    /// As [`MemberEngine::view`].
+    fn view(&self) -> RoleView;
+
+    /// The leader, if the member knows one. This may be the member itself.
+    fn leader(&self) -> Option<NodeId>;
+
+    /// The last zxid that the member knows to be decided.
+    fn committed_at(&self) -> Zxid;
+
+    /// The follower on this connection, and the zxid up to which the follower's log matches this
+    /// leader's.
+    fn learner(&self, link: LinkId) -> Option<(NodeId, Zxid)>;
+
+    /// The configuration that the engine uses for quorums.
+    fn members_in_force(&self) -> &Configuration;
+
+    /// Whether the log has no change of members after this position, which was delivered last. Only
+    /// for engines that recognize a reconfiguration in a log entry.
+    fn has_delivered_members(&self, delivered: Zxid) -> bool {
+        self.committed_at() == delivered
+    }
+
+    /// The connected servers that wait to be added.
+    fn joiners(&self) -> Vec<NodeId>;
+
+    /// As [`MemberEngine::relations`].
+    fn relations(&self) -> Relations;
+
+    /// Passes the content of the configuration file to the engine.
+    fn set_profile(&mut self, profile: Profile, out: &mut Vec<Output>);
+
+    /// As [`MemberEngine::set_bootstrap`].
+    fn set_bootstrap(&mut self, bootstrap: broadcast::Bootstrap, now: Time);
+
+    /// Whether a reconfiguration is possible now.
+    fn may_reconfigure(&self) -> bool;
+
+    /// Uses the addresses in the log from now on, instead of those in the file.
+    fn follow_addresses_of_log(&mut self);
+
+    /// Calls `take` for each transaction that a journal record holds.
+    fn each_item(record: &Slot, take: &mut dyn FnMut(Zxid, &[u8])) {
+        record.entries().for_each(|(at, item)| take(at, item));
+    }
+}
+
+/// The engine-independent status of a member.
+#[derive(Clone, Debug)]
+pub(super) struct EngineStatus {
+    pub(super) activity: Activity,
+    /// Whether its service may serve clients.
+    pub(super) serving: bool,
+    /// The configuration in effect according to the log.
+    pub(super) configuration: Configuration,
+    /// On a leader: each other member's progress, and whether it is in sync.
+    pub(super) followers: SortedMap<NodeId, (u64, bool)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Activity {
+    Leads,
+    Follows,
+    /// The member is a candidate in an election.
+    Stands,
+    Silent,
+}
