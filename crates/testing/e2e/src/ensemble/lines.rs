@@ -21,6 +21,11 @@ impl Ensemble {
         self.members[n].lines.push(line.to_owned());
     }
 
+    /// Removes a line that [`Ensemble::configure`] has added.
+    pub fn unconfigure(&mut self, n: usize, line: &str) {
+        self.members[n].lines.retain(|other| other != line);
+    }
+
     /// Sets an environment variable for one member, effective at its next start.
     pub fn set_variable(&mut self, n: usize, name: &str, value: &str) {
         self.members[n].variables.push((name.to_owned(), value.to_owned()));

@@ -3,13 +3,16 @@
 
 mod disks;
 mod founding;
+mod orders;
 mod scaling;
 mod settings;
 mod upgrade;
+mod writer;
 
 use anyhow::Result;
 use e2e::ensemble::Ensemble;
 use e2e::faults;
+use e2e::operator::wait_until;
 use e2e::servers::Kind;
 
 /// An ensemble whose members have not been started.
@@ -29,7 +32,12 @@ fn three(kind: &Kind) -> Result<Ensemble> {
 
 /// Creates a node, retrying if an election interferes.
 fn write(ensemble: &Ensemble, n: usize, path: &str) -> Result<()> {
-    e2e::operator::wait_until("a write is acknowledged", || {
+    wait_until("a write is acknowledged", || {
         Ok(ensemble.create(n, path).is_ok() || ensemble.paths(n)?.iter().any(|it| it == path))
     })
+}
+
+fn wait_for_voters(ensemble: &Ensemble, ids: &[u64]) -> Result<()> {
+    let shows = |n| wait_until("conf shows the voters", || Ok(ensemble.voters(n)? == ids));
+    ensemble.running().into_iter().try_for_each(shows)
 }

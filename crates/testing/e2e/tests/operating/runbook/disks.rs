@@ -16,6 +16,8 @@ on_each_engine!(
     an_earlier_disk_and_a_lagging_member_wait_for_the_third,
     a_copy_that_is_started_elsewhere_does_not_dial_the_ensemble,
     a_member_with_another_history_stops_and_keeps_its_files,
+    a_restarted_member_keeps_the_writes_that_its_leader_lacks,
+    copies_of_all_members_are_restored_with_recover,
     a_member_of_another_ensemble_is_refused,
     a_survivor_starts_a_new_ensemble,
 );
@@ -117,9 +119,9 @@ fn a_copy_that_is_started_elsewhere_does_not_dial_the_ensemble(kind: &Kind) -> R
 }
 
 /// Members 2 and 3 are restored from copies of their disks. Each copy was taken after the member's
-/// latest start, so no peer can detect the restore. Member 1 keeps running, and has a write that
+/// latest start, so no peer can detect the restore. Member 1 is paused, and has a write that
 /// the other two have lost.
-fn a_member_with_another_history_stops_and_keeps_its_files(kind: &Kind) -> Result<()> {
+fn with_forgotten_write(kind: &Kind) -> Result<Ensemble> {
     let (mut ensemble, copies) = (three(kind)?, tempfile::tempdir()?);
     let copy = |n: usize| copies.path().join(n.to_string());
     for n in [1, 2] {
@@ -136,6 +138,57 @@ fn a_member_with_another_history_stops_and_keeps_its_files(kind: &Kind) -> Resul
     }
     [1, 2].into_iter().try_for_each(|n| ensemble.start(n))?;
     write(&ensemble, 1, "/b")?;
+    Ok(ensemble)
+}
+
+fn a_restarted_member_keeps_the_writes_that_its_leader_lacks(kind: &Kind) -> Result<()> {
+    let mut ensemble = with_forgotten_write(kind)?;
+    ensemble.kill(0)?;
+    ensemble.start(0)?;
+    wait_until("it says that it drops the write, or stops", || {
+        let log = ensemble.log_text(0)?;
+        Ok(log.contains("keeps a copy in version-2.dropped")
+            || log.contains("A member has diverged"))
+    })?;
+    ensemble.kill(0)?;
+    ensemble.start_all()?;
+    let directories = ["dropped", "diverged"]
+        .map(|name| ensemble.data_directory(0).join(format!("{kind}/version-2.{name}.1")));
+    let mut shown = String::new();
+    for directory in directories.iter().filter(|directory| directory.exists()) {
+        shown +=
+            &String::from_utf8(ours("inspect")?.arg("journal").arg(directory).output()?.stdout)?;
+    }
+    ensure!(shown.contains("create /forgotten") || shown.contains("request Create "), "{shown}");
+    ensemble.all_have(&["/a", "/b"])
+}
+
+/// Each copy knows of a later start of the members that were copied before it.
+fn copies_of_all_members_are_restored_with_recover(kind: &Kind) -> Result<()> {
+    let (mut ensemble, copies) = (three(kind)?, tempfile::tempdir()?);
+    let copy = |n: usize| copies.path().join(n.to_string());
+    for n in 0..3 {
+        ensemble.stop(n)?;
+        copy_directory(&ensemble.data_directory(n), &copy(n))?;
+        ensemble.start_all()?;
+        ensemble.all_have(&["/a"])?;
+    }
+    for n in 0..3 {
+        ensemble.kill(n)?;
+        ensemble.replace_disk(n)?;
+        ensemble.configure(n, "quorate.bootstrap=never");
+    }
+    copy_directory(&copy(2), &ensemble.data_directory(2))?;
+    ensemble.configure(2, &format!("engine={kind}"));
+    let done = recover(&ensemble, 2, &["--yes"])?;
+    ensure!(done.status.success(), "{done:?}");
+    ensemble.start_all()?;
+    super::wait_for_voters(&ensemble, &[1, 2, 3])?;
+    ensemble.all_have(&["/a"])
+}
+
+fn a_member_with_another_history_stops_and_keeps_its_files(kind: &Kind) -> Result<()> {
+    let mut ensemble = with_forgotten_write(kind)?;
     ensemble.resume(0)?;
     ensemble.wait_for_log(0, "A member has diverged")?;
     ensure!(ensemble.paths(0).is_err(), "it still serves");

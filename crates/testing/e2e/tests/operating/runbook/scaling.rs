@@ -1,6 +1,6 @@
 //! Scaling by editing the server lines, and adding a removed member again.
 
-use super::{prepared, write};
+use super::{prepared, wait_for_voters, write};
 use crate::on_each_engine;
 use anyhow::{Result, ensure};
 use e2e::ensemble::Ensemble;
@@ -10,17 +10,14 @@ use e2e::servers::{Kind, ours};
 on_each_engine!(
     one_grows_to_three,
     three_grow_to_five_and_shrink_again,
-    a_removed_member_is_added_again
+    a_removed_member_is_added_again,
+    one_voter_adds_others_with_reconfig,
+    enabling_reconfig_again_keeps_the_members_of_the_files,
 );
 
 #[test]
 fn a_removed_member_is_added_again_over_zab() -> Result<()> {
     a_removed_member_is_added_again(&Kind::QUORATE)
-}
-
-fn wait_for_voters(ensemble: &Ensemble, ids: &[u64]) -> Result<()> {
-    let shows = |n| wait_until("conf shows the voters", || Ok(ensemble.voters(n)? == ids));
-    ensemble.running().into_iter().try_for_each(shows)
 }
 
 fn one_grows_to_three(kind: &Kind) -> Result<()> {
@@ -79,20 +76,8 @@ fn three_grow_to_five_and_shrink_again(kind: &Kind) -> Result<()> {
 }
 
 fn a_removed_member_is_added_again(kind: &Kind) -> Result<()> {
-    let mut ensemble = prepared(kind, 3)?;
-    for n in 0..3 {
-        ["reconfigEnabled=true", "skipACL=yes"].iter().for_each(|line| ensemble.configure(n, line));
-    }
+    let mut ensemble = dynamic(kind, 3)?;
     ensemble.start_all()?;
-    let line = format!("{};{}", ensemble.server_line(2), ensemble.address(2));
-    let reconfig = |ensemble: &Ensemble, words: [&str; 2]| {
-        let server = ensemble.address(0).to_string();
-        let run =
-            || Ok(ours("shell")?.args(["-server", &server, "reconfig"]).args(words).output()?);
-        wait_until("reconfig succeeds", || {
-            run().map(|output: std::process::Output| output.status.success())
-        })
-    };
     for (is_wiped, path) in [(false, "/a"), (true, "/b")] {
         reconfig(&ensemble, ["-remove", "3"])?;
         ensemble.kill(2)?;
@@ -101,11 +86,85 @@ fn a_removed_member_is_added_again(kind: &Kind) -> Result<()> {
             ensemble.replace_disk(2)?;
         }
         ensemble.start(2)?;
-        reconfig(&ensemble, ["-add", &line])?;
+        reconfig(&ensemble, ["-add", &line(&ensemble, 2)])?;
         ensemble.wait_for_all()?;
         wait_for_voters(&ensemble, &[1, 2, 3])?;
     }
     ensemble.kill(0)?;
     write(&ensemble, 2, "/c")?;
     ensemble.all_have(&["/a", "/b", "/c"])
+}
+
+fn one_voter_adds_others_with_reconfig(kind: &Kind) -> Result<()> {
+    let mut ensemble = dynamic(kind, 3)?;
+    ensemble.list(0, &[0]);
+    ensemble.start(0)?;
+    write(&ensemble, 0, "/a")?;
+    let early = try_reconfig(&ensemble, ["-add", &line(&ensemble, 1)])?;
+    ensure!(!early, "a server that is not running has become a voter");
+    ensemble.list(1, &[0, 1]);
+    for n in [1, 2] {
+        ensemble.configure(n, "quorate.bootstrap=never");
+        ensemble.start(n)?;
+        reconfig(&ensemble, ["-add", &line(&ensemble, n)])?;
+        ensemble.wait_for_all()?;
+    }
+    wait_for_voters(&ensemble, &[1, 2, 3])?;
+    ensemble.kill(0)?;
+    write(&ensemble, 1, "/b")?;
+    ensemble.all_have(&["/a", "/b"])
+}
+
+fn enabling_reconfig_again_keeps_the_members_of_the_files(kind: &Kind) -> Result<()> {
+    let mut ensemble = dynamic(kind, 5)?;
+    for n in 0..3 {
+        ensemble.list(n, &[0, 1, 2]);
+        ensemble.start(n)?;
+    }
+    write(&ensemble, 0, "/a")?;
+    reconfig(&ensemble, ["-add", &line(&ensemble, 2)])?;
+    (0..5).for_each(|n| ensemble.configure(n, "reconfigEnabled=false"));
+    (0..3).try_for_each(|n| ensemble.restart(n))?;
+    [3, 4].into_iter().try_for_each(|n| ensemble.start(n))?;
+    for n in 0..3 {
+        ensemble.list(n, &[0, 1, 2, 3, 4]);
+        ensemble.stop(n)?;
+        ensemble.start(n)?;
+        ensemble.wait_for(n)?;
+    }
+    wait_for_voters(&ensemble, &[1, 2, 3, 4, 5])?;
+    for n in [0, 1, 2, 3, 4, 0] {
+        ensemble.configure(n, "reconfigEnabled=true");
+        ensemble.restart(n)?;
+        wait_for_voters(&ensemble, &[1, 2, 3, 4, 5])?;
+    }
+    reconfig(&ensemble, ["-remove", "2"])?;
+    ensemble.kill(1)?;
+    wait_for_voters(&ensemble, &[1, 3, 4, 5])?;
+    ensemble.kill(0)?;
+    write(&ensemble, 3, "/b")?;
+    ensemble.all_have(&["/a", "/b"])
+}
+
+/// An ensemble that any client may reconfigure.
+fn dynamic(kind: &Kind, size: usize) -> Result<Ensemble> {
+    let mut ensemble = prepared(kind, size)?;
+    for n in 0..size {
+        ["reconfigEnabled=true", "skipACL=yes"].iter().for_each(|line| ensemble.configure(n, line));
+    }
+    Ok(ensemble)
+}
+
+/// The server line of a member, with its client port.
+fn line(ensemble: &Ensemble, n: usize) -> String {
+    format!("{};{}", ensemble.server_line(n), ensemble.address(n))
+}
+
+fn try_reconfig(ensemble: &Ensemble, words: [&str; 2]) -> Result<bool> {
+    let server = ensemble.address(0).to_string();
+    Ok(ours("shell")?.args(["-server", &server, "reconfig"]).args(words).output()?.status.success())
+}
+
+fn reconfig(ensemble: &Ensemble, words: [&str; 2]) -> Result<()> {
+    wait_until("reconfig succeeds", || try_reconfig(ensemble, words))
 }

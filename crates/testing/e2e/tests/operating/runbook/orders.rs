@@ -1,0 +1,141 @@
+//! The procedures that restart every member, in each order that the runbook allows. Writes must
+//! continue while any one member is down, and none may be lost.
+
+use super::writer::CheckedWriter;
+use super::{prepared, wait_for_voters};
+use crate::on_each_engine;
+use anyhow::{Context, Result};
+use e2e::ensemble::Ensemble;
+use e2e::servers::Kind;
+
+on_each_engine!(three_grow_to_five_and_shrink_without_an_outage);
+
+#[test]
+fn three_grow_to_five_and_shrink_without_an_outage_over_zab() -> Result<()> {
+    three_grow_to_five_and_shrink_without_an_outage(&Kind::QUORATE)
+}
+
+fn three_grow_to_five_and_shrink_without_an_outage(kind: &Kind) -> Result<()> {
+    grow_and_shrink(kind, [2, 1, 0], [3, 4])
+}
+
+/// Runs a procedure in each order of three members. `index` counts the orders.
+fn in_every_order(procedure: impl Fn([usize; 3], usize) -> Result<()>) -> Result<()> {
+    let orders = [[0, 1, 2], [0, 2, 1], [1, 0, 2], [1, 2, 0], [2, 0, 1], [2, 1, 0]];
+    orders.into_iter().enumerate().try_for_each(|(index, order)| {
+        procedure(order, index).with_context(|| format!("in the order {order:?}"))
+    })
+}
+
+macro_rules! slow_tests {
+    ($($name:ident: $kind:expr),*) => {$(
+        mod $name {
+            use super::{Kind, Result, in_every_order};
+
+            #[test]
+            #[ignore = "slow"]
+            fn scaling_in_every_order() -> Result<()> {
+                let places = (0..5).flat_map(|one| (one + 1..5).map(move |other| [one, other]));
+                let places: Vec<_> = places.collect();
+                in_every_order(|order, index| {
+                    let mut places = places.iter().skip(index).step_by(6);
+                    places.try_for_each(|places| super::grow_and_shrink(&$kind, order, *places))
+                })
+            }
+
+            #[test]
+            #[ignore = "slow"]
+            fn replacing_disks_in_every_order() -> Result<()> {
+                in_every_order(|order, _| super::replace_disks(&$kind, order))
+            }
+
+            #[test]
+            #[ignore = "slow"]
+            fn shrinking_to_one_in_every_order() -> Result<()> {
+                in_every_order(|order, _| super::shrink_to_one(&$kind, order))
+            }
+        }
+    )*};
+}
+slow_tests!(zab: Kind::QUORATE, raft: Kind::RAFT, paxos: Kind::PAXOS, totem: Kind::TOTEM);
+
+/// Restarts each member after `edit` has changed its files.
+fn roll(
+    ensemble: &mut Ensemble,
+    writer: &CheckedWriter,
+    order: &[usize],
+    edit: impl Fn(&mut Ensemble, usize) -> Result<()>,
+) -> Result<()> {
+    for &n in order {
+        ensemble.stop(n)?;
+        writer.wait_for_write(&format!("while member {} is down", n + 1))?;
+        edit(ensemble, n)?;
+        ensemble.start(n)?;
+        ensemble.wait_for(n)?;
+        writer.wait_for_write(&format!("after member {} is back", n + 1))?;
+    }
+    Ok(())
+}
+
+/// `places` are the places of members 4 and 5 in the restart that makes them observers.
+fn grow_and_shrink(kind: &Kind, order: [usize; 3], places: [usize; 2]) -> Result<()> {
+    let (three, five) = ([0, 1, 2], [0, 1, 2, 3, 4]);
+    let mut ensemble = prepared(kind, 5)?;
+    for n in three {
+        ensemble.list(n, &three);
+        ensemble.start(n)?;
+    }
+    ensemble.wait_for_all()?;
+    let writer = CheckedWriter::start(&ensemble);
+    writer.wait_for_write("at first")?;
+    [3, 4].into_iter().try_for_each(|n| ensemble.start(n))?;
+    roll(&mut ensemble, &writer, &order, |ensemble, n| {
+        ensemble.list(n, &five);
+        Ok(())
+    })?;
+    ensemble.wait_for_all()?;
+    wait_for_voters(&ensemble, &[1, 2, 3, 4, 5])?;
+    writer.check(&ensemble)?;
+
+    let mut all = order.to_vec();
+    places.into_iter().zip([3, 4]).for_each(|(place, n)| all.insert(place, n));
+    let observers = [3, 4].map(|n| ensemble.server_line(n) + ":observer");
+    roll(&mut ensemble, &writer, &all, |ensemble, n| {
+        observers.iter().for_each(|line| ensemble.configure(n, line));
+        Ok(())
+    })?;
+    wait_for_voters(&ensemble, &[1, 2, 3])?;
+    [3, 4].into_iter().try_for_each(|n| ensemble.stop(n))?;
+    roll(&mut ensemble, &writer, &order, |ensemble, n| {
+        observers.iter().for_each(|line| ensemble.unconfigure(n, line));
+        ensemble.list(n, &three);
+        Ok(())
+    })?;
+    writer.check(&ensemble)
+}
+
+fn replace_disks(kind: &Kind, order: [usize; 3]) -> Result<()> {
+    let mut ensemble = prepared(kind, 3)?;
+    ensemble.start_all()?;
+    let writer = CheckedWriter::start(&ensemble);
+    roll(&mut ensemble, &writer, &order, |ensemble, n| ensemble.replace_disk(n))?;
+    writer.check(&ensemble)
+}
+
+/// The last voter cannot restart without an outage, so this only checks that no write is lost.
+fn shrink_to_one(kind: &Kind, order: [usize; 3]) -> Result<()> {
+    let mut ensemble = prepared(kind, 3)?;
+    ensemble.start_all()?;
+    let writer = CheckedWriter::start(&ensemble);
+    let observers = [1, 2].map(|n| ensemble.server_line(n) + ":observer");
+    for n in order {
+        writer.wait_for_write("before a restart")?;
+        observers.iter().for_each(|line| ensemble.configure(n, line));
+        ensemble.restart(n)?;
+    }
+    wait_for_voters(&ensemble, &[1])?;
+    writer.check(&ensemble)?;
+    [1, 2].into_iter().try_for_each(|n| ensemble.stop(n))?;
+    writer.wait_for_write("by the last voter")?;
+    writer.check(&ensemble)
+}
