@@ -11,6 +11,7 @@ use crate::core::{Core, tell};
 use crate::ensemble::{node, sid};
 use base::{NodeId, Zxid};
 use broadcast::{Context, Item, Output, Record};
+use sorted::SortedSet;
 use trace::Ensemble as Event;
 use wire::quorum::{CONFIGURATION, Membership, NEXT_CONFIGURATION, Server};
 
@@ -57,15 +58,24 @@ impl Core {
 
     /// Discards the next configuration if its entry is not in this leader's history.
     ///
-    /// A quorum of both configurations has just promised this leader's epoch, and none of those
-    /// members has a longer history than this leader. If the entry were committed, one of them
+    /// A quorum of the committed configuration has just promised this leader's epoch, and none of
+    /// them has a longer history than this leader. If the entry were committed, one of them
     /// would have it. So the entry was never committed, and never will be. Deviation: ZooKeeper
     /// activates the configuration even without its entry.
     pub(crate) fn forget_void(&mut self, out: &mut Vec<Output>) {
-        let last = self.history.last();
-        if self.ensemble.next().is_some_and(|next| next.version() > last.0) {
+        if self.lacks_next_entry() {
             self.see(self.ensemble.committed.clone(), out);
         }
+    }
+
+    fn lacks_next_entry(&self) -> bool {
+        self.ensemble.next().is_some_and(|next| next.version() > self.history.last().0)
+    }
+
+    /// Whether `members` suffice to discard the next configuration. Its own quorum may never
+    /// promise: a new voter that has the entry is ahead of this leader, but cannot lead.
+    pub(crate) fn is_quorum_without_next(&self, members: &SortedSet<NodeId>) -> bool {
+        self.lacks_next_entry() && self.ensemble.is_committed_quorum(members)
     }
 
     /// Reconciles the next configuration with a history that was loaded or replaced as a whole.

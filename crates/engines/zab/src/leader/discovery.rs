@@ -101,7 +101,8 @@ impl Leading {
 
     /// Whether `members` can complete a step of discovery.
     fn suffice(&self, core: &Core, members: &SortedSet<NodeId>) -> bool {
-        core.ensemble.decides(members) && core.may_found(self.initial, members)
+        let is_quorum = core.ensemble.decides(members) || core.is_quorum_without_next(members);
+        is_quorum && core.may_found(self.initial, members)
     }
 
     /// Handles a voter that elected this leader but has started a new election. If this leader has

@@ -321,6 +321,26 @@ fn configuration_without_its_log_entry_is_discarded() {
 }
 
 #[test]
+fn new_voter_that_alone_has_the_entry_does_not_block_its_leader() {
+    let mut cluster = changeable(2);
+    cluster.propose(2, &["a"]);
+    cluster.join(3, &[1, 2]);
+    [1, 2].into_iter().for_each(|id| cluster.hold_disk(id));
+    cluster.reconfigure(2, &members(&[2, 3]));
+    cluster.run(ms(100));
+    while !cluster.knows_next(2) {
+        cluster.sync_disk(2, 1);
+    }
+    [1, 2].into_iter().for_each(|id| cluster.crash(id));
+    assert_eq!(cluster.on_disk(2), ["a"]);
+    let leader = cluster.start_and_elect(&[1, 2]);
+    cluster.propose(leader, &["b"]);
+    cluster.settle();
+    (1..=3).for_each(|id| assert_eq!(cluster.version(id), z(1, 0), "member {id}"));
+    (1..=3).for_each(|id| assert_eq!(cluster.state(id), ["a", "b"], "member {id}"));
+}
+
+#[test]
 fn added_member_opens_its_election_port() {
     let mut cluster = changeable(3);
     cluster.join(4, &[1, 2, 3]);
