@@ -55,11 +55,23 @@ impl Configuration {
     pub(crate) fn is_shown_by(&self, text: Option<&[u8]>) -> bool {
         let Some(text) = text.and_then(|text| std::str::from_utf8(text).ok()) else { return false };
         let Some(shown) = Configuration::parse(text) else { return false };
+        if self.is_joiners_file(&shown) {
+            return true;
+        }
         let version = match self.version as u32 {
             0 if shown.version as u32 == 0 => shown.version,
             _ => self.version,
         };
         text == Configuration { version, ..self.clone() }.to_string()
+    }
+
+    /// Whether `shown` is the file of a server that waits to be added: this first configuration and
+    /// the server itself. As in ZooKeeper, the server shows it until it learns of a later version.
+    fn is_joiners_file(&self, shown: &Configuration) -> bool {
+        let is_listed = |(id, text)| shown.servers.get(id) == Some(text);
+        (self.version, shown.version) == (0, 0)
+            && shown.servers.len() == self.servers.len() + 1
+            && self.servers.iter().all(is_listed)
     }
 
     /// Whether `text` is a configuration with the same voters.

@@ -75,9 +75,13 @@ impl Program for Semaphores {
     }
 
     fn alarm(&mut self, at: usize, name: u64, cx: &mut ProgramContext<'_>) -> Step {
-        if self.turns.alarm(at, name, cx) == Due::Next {
-            let recipe = self.semaphore(cx.rng).recipe();
-            self.turns.take(at, recipe, Vec::new(), cx);
+        match self.turns.alarm(at, name, cx) {
+            Due::Next => {
+                let recipe = self.semaphore(cx.rng).recipe();
+                self.turns.take(at, recipe, Vec::new(), cx);
+            }
+            Due::Work => self.turns.work_on(at, cx),
+            Due::Nothing => {}
         }
         Ok(())
     }

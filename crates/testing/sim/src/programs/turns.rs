@@ -135,7 +135,13 @@ impl<T> Turns<T> {
             return Due::Nothing;
         }
         match name & PURPOSE {
-            WORK => Due::Work,
+            WORK => {
+                // A long turn from before the end of the faults could outlast the liveness check.
+                if cx.is_calm {
+                    cx.alarm(cx.pace, name - WORK + LEAVE);
+                }
+                Due::Work
+            }
             LEAVE => {
                 turn.is_stopped = true;
                 cx.stop(turn.id);
