@@ -149,10 +149,9 @@ fn found_slots<D: Disk>(
     Found { tree, slots: Some(journal), restored, start, took }
 }
 
-/// Logged when a voter restarts without its journal, and therefore without its votes.
-const LOST_VOTER: &str = "this member lost its promises with its disk: it follows but does not \
-                          vote. To restore its vote, remove it from the ensemble with reconfig, \
-                          and add it again under a new id";
+/// Logged when a member starts without its journal, or before it has regained its vote.
+const LOST_VOTER: &str = "this member is new, or has lost its disk: it votes once it is in the \
+                          ensemble and has caught up with a quorum of the others";
 
 /// Builds the journal on the result of the recovery.
 pub(crate) fn journal<D>(

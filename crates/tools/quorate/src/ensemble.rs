@@ -61,7 +61,9 @@ pub(crate) fn run(arguments: &Arguments) -> ExitCode {
             let status = members.status();
             let text = if json { format!("{:#}\n", json!(status)) } else { table::text(&status) };
             print!("{text}");
+            let leaders = status.members.iter().filter(|member| member.state == "leader");
             ExitCode::from(match status.health {
+                _ if leaders.count() > 1 => NO,
                 "down" => NO,
                 "unknown" => UNKNOWN,
                 _ => YES,
@@ -128,7 +130,8 @@ Examples:
   quorate ensemble status --server zk1:2181,zk2:2181,zk3:2181
   quorate ensemble can-stop 2 --wait --config /etc/quorate/zoo.cfg";
 const STATUS_CODES: &str = "\
-Exit codes: 0 the ensemble has a quorum, 1 it has none, 2 bad arguments, 3 unknown";
+Exit codes: 0 the ensemble has a quorum, 1 it has none or several leaders, 2 bad arguments,
+3 unknown";
 const CAN_STOP_CODES: &str = "\
 The answer holds for one member at a time; the command reserves nothing.
 
