@@ -128,7 +128,9 @@ impl<E: JournalEngine> Elected<E> {
     fn may_be_outdated(&self) -> bool {
         self.committed.version() > 0
             && match E::ORDER {
-                Order::Requests => self.was_disabled,
+                Order::Requests => {
+                    self.was_disabled && self.engine.has_members(self.engine.members_in_force())
+                }
                 Order::Transactions => self.engine.has_delivered_members(self.delivered),
             }
     }

@@ -144,7 +144,9 @@ impl<S: Shared> Member<S> {
                         *settled = true;
                     }
                     Gated::Configuration { version, text } => {
-                        if order == Order::Transactions || is_news(section.tree, version, &text) {
+                        if order == Order::Transactions
+                            || is_later(section.tree, version, &text, &**engine)
+                        {
                             show_configuration(section.tree, version, text.as_bytes(), wall);
                         }
                     }
@@ -178,13 +180,12 @@ fn is_quorum(engine: &dyn MemberEngine, ids: &BTreeSet<u8>) -> bool {
 }
 
 /// Whether a configuration is later than the one in the tree. A change of members that follows the
-/// files keeps the version.
-fn is_news(tree: &Tree, version: Zxid, text: &str) -> bool {
+/// files keeps the version, and is later if the engine still has it.
+fn is_later(tree: &Tree, version: Zxid, text: &str, engine: &dyn MemberEngine) -> bool {
     let Some(shown) = shown(tree) else { return true };
-    let differs = |new: Membership| !has_same_members(&new, &shown);
+    let is_change = |now: &Membership| !has_same_members(now, &shown) && now.to_string() == text;
     shown.version() < version.0
-        || shown.version() == version.0
-            && Membership::of_text(text.as_bytes(), true).is_some_and(differs)
+        || shown.version() == version.0 && engine.configuration().is_some_and(is_change)
 }
 
 /// Writes the configuration into this member's tree, unless an entry has already put it there.
