@@ -87,6 +87,9 @@ fn a_member_starts_on_a_full_disk_and_resumes_on_every_engine() -> Result<()> {
             wait_for_probe(admins[0], "/livez", 200, "")?;
             fs::remove_file(ballast)?;
             ensemble.wait_for_all()?;
+            // The member must have stored the identity before the disk is full again.
+            wait_until("an identity", || ensemble.metric(0, "ensemble_identity").map(|_| true))?;
+            wait_until("it writes", || ensemble.create(0, "/before").map(|()| true))?;
             resumes(&volume, ensemble.address(0), admins[0])?;
             ensemble.check_trees(0, 1..3)
         };
