@@ -9,7 +9,7 @@ use super::Member;
 use crate::contract::Output;
 use crate::shared::Shared;
 use base::Zxid;
-use broadcast::{Log, Record};
+use broadcast::{Base, Log};
 use trace::{Ensemble, Event, Notice};
 
 /// The last slot with a transaction that the journal had at the start, and still has.
@@ -28,19 +28,26 @@ impl RecoveredEnd {
 }
 
 impl<S: Shared> Member<S> {
-    /// Has the host keep a copy if this record removes slots that the journal had at the start.
+    /// Call it before the slots from the index `from` on are removed.
     #[cold]
-    pub(super) fn keep_dropped(&mut self, record: &Record, out: &mut Vec<Output>) {
-        let Some(end) = self.recovered_end else { return };
-        let kept = if let Record::Cut { from } = record {
-            (*from <= end.index).then(|| from - 1)
-        } else if let Record::Announced(base) = record {
-            // Periods never decrease along a log, so this snapshot is from another history.
-            (base.index <= end.index && base.period > end.period).then_some(0)
-        } else {
-            None
-        };
-        let Some(kept) = kept else { return };
+    pub(super) fn keep_cut(&mut self, from: u64, out: &mut Vec<Output>) {
+        if let Some(end) = self.recovered_end.filter(|end| from <= end.index) {
+            self.keep_after(from - 1, end, out);
+        }
+    }
+
+    /// Call it before a snapshot with this base is received.
+    #[cold]
+    pub(super) fn keep_replaced(&mut self, base: &Base, out: &mut Vec<Output>) {
+        // Periods never decrease along a log, so such a snapshot is from another history.
+        let differs = |end: &RecoveredEnd| base.index <= end.index && base.period > end.period;
+        if let Some(end) = self.recovered_end.filter(differs) {
+            self.keep_after(0, end, out);
+        }
+    }
+
+    /// Has the host keep a copy of the slots after the index `kept`.
+    fn keep_after(&mut self, kept: u64, end: RecoveredEnd, out: &mut Vec<Output>) {
         self.recovered_end = Some(RecoveredEnd { index: kept, ..end });
         let (lsn, name, value) = (self.persisted, broadcast::DROPPED_AFTER, kept.cast_signed());
         out.push(Output::Register { lsn, name, value });

@@ -201,21 +201,25 @@ impl<S: Shared> Member<S> {
     }
 
     fn persist(&mut self, now: Time, lsn: Lsn, record: Record, out: &mut Vec<Output>) {
-        if matches!(record, Record::Cut { .. } | Record::Announced(_)) {
-            self.keep_dropped(&record, out);
-        }
-        self.persisted = lsn;
         let is_due = self.logged(&record);
-        out.push(match record {
+        let output = match record {
             Record::Entry { at, item: record } => Output::Append { lsn, at, record },
             Record::Truncate { to } => Output::Truncate { lsn, to },
             Record::Register { name, value } => Output::Register { lsn, name, value },
             Record::Text { name, text } => Output::Text { lsn, name, text },
             Record::Slot(slot) => Output::Slot { lsn, slot },
-            Record::Cut { from } => Output::Cut { lsn, from },
+            Record::Cut { from } => {
+                self.keep_cut(from, out);
+                Output::Cut { lsn, from }
+            }
             Record::Base(base) => Output::Base { lsn, base },
-            Record::Announced(base) => Output::Announced { lsn, base },
-        });
+            Record::Announced(base) => {
+                self.keep_replaced(&base, out);
+                Output::Announced { lsn, base }
+            }
+        };
+        out.push(output);
+        self.persisted = lsn;
         if is_due {
             out.push(Output::Roll);
             self.snapshot_wanted = true;
