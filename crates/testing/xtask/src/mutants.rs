@@ -222,6 +222,7 @@ fn parse(text: &str) -> Result<Vec<Mutant>> {
         };
         let take = |name| all(name).next().cloned().with_context(|| format!("{name} is missing"));
         take("caught by:")?;
+        ensure!(all("name:").count() == 1, "no empty line after the block {}", take("name:")?);
         mutants.push(Mutant {
             name: take("name:")?,
             file: take("file:")?,

@@ -152,9 +152,9 @@ fn slow_reader_of_a_huge_reply_gives_way_and_the_waiting_client_gets_its_pings_a
     let is_done = AtomicBool::new(false);
     std::thread::scope(|scope| {
         scope.spawn(|| {
-            let mut part = vec![0; 100_000];
+            let mut part = vec![0; 300_000];
             while !is_done.load(Ordering::Relaxed) && slow.stream.read_exact(&mut part).is_ok() {
-                std::thread::sleep(Duration::from_millis(100)); // 1 MB/s
+                std::thread::sleep(Duration::from_millis(100)); // 3 MB/s, and 3.75 would suffice
             }
         });
         let read = waiting.send(OpCode::GetData, |out| get("/big", false).encode(out));
