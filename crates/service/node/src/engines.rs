@@ -332,6 +332,10 @@ pub fn stopped_log(engine: EngineKind) -> Option<&'static dyn StoppedLog> {
 /// The configuration that the tree shows to clients, if an entry has set one.
 #[must_use]
 pub fn shown(tree: &Tree) -> Option<Membership> {
-    let text = tree.data(tree.find(CONFIG_PATH)?)?;
-    Membership::of_text(text, true).filter(|membership| membership.version() > 0)
+    membership_in(tree).filter(|membership| membership.version() > 0)
+}
+
+/// The configuration in the tree, whether it is from an entry or from a file.
+pub(crate) fn membership_in(tree: &Tree) -> Option<Membership> {
+    Membership::of_text(tree.data(tree.find(CONFIG_PATH)?)?, true)
 }

@@ -46,6 +46,17 @@ fn hello_from_2() -> Bytes {
     Message::hello(greeting, NodeId(1)).to_frame()
 }
 
+/// Starts members 2 and 3, which lack `b`, and checks that they elect no leader without member 1.
+fn they_wait_for_the_first(cluster: &mut Cluster) {
+    [2, 3].into_iter().for_each(|id| cluster.start(id));
+    cluster.run(ms(10_000));
+    assert_eq!(cluster.primary(), None);
+    cluster.start(1);
+    cluster.elect();
+    cluster.run(ms(500));
+    cluster.assert_all(&["a", "b"]);
+}
+
 #[test]
 fn founders_share_a_random_identity_and_keep_it() {
     let mut cluster = founded(&[1, 2, 3]);
@@ -134,13 +145,7 @@ fn an_earlier_disk_counts_as_lost_for_a_member_that_has_not_met_the_later_one() 
     cluster.lose_disk(3);
     cluster.disks.insert(3, earlier);
     cluster.heal_anew();
-    [2, 3].into_iter().for_each(|id| cluster.start(id));
-    cluster.run(ms(10_000));
-    assert_eq!(cluster.primary(), None);
-    cluster.start(1);
-    cluster.elect();
-    cluster.run(ms(500));
-    cluster.assert_all(&["a", "b"]);
+    they_wait_for_the_first(&mut cluster);
 }
 
 #[test]
@@ -196,13 +201,7 @@ fn a_wiped_member_and_a_lagging_one_are_no_quorum() {
     cluster.propose(1, &["b"]);
     cluster.crash(1);
     wipe(&mut cluster, 3);
-    [2, 3].into_iter().for_each(|id| cluster.start(id));
-    cluster.run(ms(10_000));
-    assert_eq!(cluster.primary(), None);
-    cluster.start(1);
-    cluster.elect();
-    cluster.run(ms(500));
-    cluster.assert_all(&["a", "b"]);
+    they_wait_for_the_first(&mut cluster);
     assert!(votes(&cluster, 3));
 }
 
@@ -256,13 +255,7 @@ fn an_old_copy_of_a_disk_counts_as_lost() {
         cluster.run(ms(100));
         cluster.crash(3);
     }
-    [2, 3].into_iter().for_each(|id| cluster.start(id));
-    cluster.run(ms(10_000));
-    assert_eq!(cluster.primary(), None);
-    cluster.start(1);
-    cluster.elect();
-    cluster.run(ms(500));
-    cluster.assert_all(&["a", "b"]);
+    they_wait_for_the_first(&mut cluster);
 }
 
 /// Member 3 has restarted several times while only member 2 was running, so only member 2 knows of

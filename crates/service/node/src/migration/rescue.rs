@@ -8,12 +8,12 @@
 use super::note::has_data;
 use super::source::{End, Reading, Source};
 use super::{EngineDirs, MigrateError, Migration, Rank, Standing, target};
+use crate::engines::membership_in;
 use crate::stopped_log;
 use base::{NodeId, WallTime, Zxid};
 use broadcast::EngineKind;
 use std::path::PathBuf;
 use storage::{Dirs, Disk, Error};
-use tree::CONFIG_PATH;
 use wire::quorum::Membership;
 use wire::{ErrorCode, Txn, TxnHeader, TxnRecord};
 
@@ -44,8 +44,7 @@ impl Survivor {
     /// The members that the data lists, which the configuration file may no longer do.
     #[must_use]
     pub fn stored_membership(&self) -> Option<Membership> {
-        let tree = &self.source.tree;
-        Membership::of_text(tree.data(tree.find(CONFIG_PATH)?)?, true)
+        membership_in(&self.source.tree)
     }
 
     /// Whether this member was still catching up after it had lost its data.
