@@ -220,6 +220,9 @@ impl Tree {
         let existing = if path == "/" { Some(ROOT) } else { self.nodes.child(parent, name) };
         if let Some(node) = existing {
             self.replace_acl(node, acl);
+            if self.nodes.stat(node).czxid == header.zxid {
+                self.restore_created(node, header, create);
+            }
             if create.kind == CreateKind::Create {
                 self.raise(parent, parent_path, create.parent_cversion, header.zxid, None);
             }
@@ -241,6 +244,19 @@ impl Tree {
         let parent_acl = self.nodes.record(parent).acl;
         self.report(EventType::NodeChildrenChanged, parent_path, parent_acl, on_change);
         Ok(node)
+    }
+
+    /// Undoes writes that a replay has applied to this transaction's node, which a fuzzy snapshot
+    /// already had. They were meant for an earlier node with the same path. If a session ended
+    /// without naming that node, the replay has deleted nothing in between.
+    #[cold]
+    fn restore_created(&mut self, node: u32, header: &TxnHeader, create: &CreateTxn<'_>) {
+        self.keep_past(node);
+        self.nodes.record_mut(node).aversion = 0;
+        self.redigest_stat(node, &create.path, None);
+        if self.nodes.stat(node).mzxid < header.zxid {
+            self.set_data(header, &create.path, (create.data, 0), None, &mut |_| {}).ok();
+        }
     }
 
     /// Raises a parent's cversion, and its pzxid with it. Neither ever decreases.

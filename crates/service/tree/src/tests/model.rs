@@ -314,7 +314,16 @@ impl Model {
             }
         }
         if exists {
-            self.nodes.get_mut(&path).unwrap().acl = Some(create.acl.to_vec());
+            let node = self.nodes.get_mut(&path).unwrap();
+            node.acl = Some(create.acl.to_vec());
+            if node.stat.czxid == header.zxid {
+                node.stat.aversion = 0;
+                if node.stat.mzxid < header.zxid {
+                    let (path, data) = (create.path.clone(), create.data);
+                    self.one(header, &Txn::SetData { path, data, version: 0, reconfig: false });
+                    self.changes.pop();
+                }
+            }
             return -110;
         }
         let ephemeral_owner = match create.kind {

@@ -312,6 +312,21 @@ fn a_replay_updates_the_parent_of_a_node_that_ended_with_an_unlisted_session() {
     assert_eq!(dump(&restored), dump(&live.tree));
 }
 
+#[test]
+fn a_replay_does_not_give_a_node_the_data_of_one_that_ended_with_an_unlisted_session() {
+    let mut live = Live::new();
+    live.apply(1, &create_as(Kind::Ephemeral, "/e", None));
+    let mut walk = live.tree.begin_walk();
+    let mut builder = TreeBuilder::new(CONFIG);
+    walk.acls.iter().for_each(|(id, list)| builder.acl(*id, list.to_vec()));
+    live.apply(1, &super::set("/e", b"earlier"));
+    live.apply(1, &Op::CloseSession { paths: None });
+    live.run(2, create_as(Kind::Ephemeral, "/e", Some(b"later")));
+    while live.tree.walk_next(&mut walk, 3, &mut |node| builder.node(&node).unwrap()) {}
+    let restored = replay(&live, builder, walk.start.0, live.tree.digest_applied());
+    assert_eq!(dump(&restored), dump(&live.tree));
+}
+
 proptest! {
     #[test]
     fn the_tree_does_what_the_model_does(
