@@ -5,6 +5,7 @@ The amounts are chosen to exhaust a server that has 400 MB and no limits.
 """
 
 import collections
+import concurrent.futures
 import contextlib
 import dataclasses
 import http.client
@@ -265,6 +266,23 @@ def large_writes(client: Client) -> None:
     client.run(client.connect(FOLLOWER), [wire.set_data(LARGE, MEGABYTE)] * 500)
 
 
+def small_operations(client: Client) -> None:
+    """Many connections send multis whose changes take far more memory than the requests."""
+    path = client.new_paths(1)[0]
+    client.run(client.connect(LEADER), [wire.create(path)])
+    requests = [wire.multi([wire.set_data(path, b"")] * 25_000)] * 3
+
+    def flood(session: Session) -> list[str]:
+        with client.tolerant():
+            return list(session.pipeline(requests, len(requests)))
+        return []
+
+    sessions = client.connect_many(range(45))
+    with concurrent.futures.ThreadPoolExecutor(len(sessions)) as pool:
+        for outcomes in pool.map(flood, sessions):
+            client.outcomes.update(outcomes)
+
+
 def unread_events(client: Client) -> None:
     (path,) = client.new_paths(1, name_length=50_000)
     for session in client.connect_many([LEADER] * 20):
@@ -354,6 +372,7 @@ KINDS = {
     "identities": Kind(writes_with_identities),
     "expanding-acl": Kind(expanding_acl),
     "large-writes": Kind(large_writes, create_large_znode),
+    "small-operations": Kind(small_operations, lambda client: create_small_znodes(client, 900_000)),
     "partial-frames": Kind(partial_frames),
     # Time.
     "abandoned-sessions": Kind(abandoned_sessions),

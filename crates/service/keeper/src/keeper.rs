@@ -253,6 +253,12 @@ impl Keeper {
         matches!(self.role, Serving::Primary(_) | Serving::Replica(_) | Serving::Active(_))
     }
 
+    /// Whether this member has stopped for good, because its disk has failed or its tree differs.
+    #[must_use]
+    pub fn is_silent(&self) -> bool {
+        matches!(self.role, Serving::Silent)
+    }
+
     /// Whether this member is the primary, which orders the writes of its own clients and the
     /// writes that replicas forward.
     #[must_use]

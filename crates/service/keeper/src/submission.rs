@@ -5,6 +5,7 @@
 
 use crate::Access;
 use crate::connection::limits::encoded_size;
+use crate::prepare::pending_memory;
 use base::{ConnectionId, SessionId, Time};
 use std::ops::Range;
 use std::sync::Arc;
@@ -68,6 +69,8 @@ pub struct Submission {
 pub struct Submissions {
     items: Vec<Submission>,
     bodies: Vec<u8>,
+    /// What the writes need in flight beyond their bodies.
+    pending_memory: usize,
 }
 
 impl Submissions {
@@ -83,11 +86,12 @@ impl Submissions {
         self.items.len()
     }
 
-    /// The number of writes, and their total size with the identities that each of them carries.
+    /// The number of writes, and their total size with the identities that each of them carries and
+    /// the memory for their changes.
     #[must_use]
     pub fn writes(&self) -> (usize, usize) {
         let writes = self.items.iter().filter(|item| matches!(item.ask, Ask::Write(_)));
-        writes.fold((0, self.bodies.len()), |(count, bytes), item| {
+        writes.fold((0, self.bodies.len() + self.pending_memory), |(count, bytes), item| {
             // Most clients have only their address, whose size does not matter.
             (count + 1, bytes + if item.ids.len() > 1 { encoded_size(&item.ids) } else { 0 })
         })
@@ -102,6 +106,7 @@ impl Submissions {
     pub fn clear(&mut self) {
         self.items.clear();
         self.bodies.clear();
+        self.pending_memory = 0;
         self.bodies.shrink_to(BODIES_KEPT_MAX);
         self.items.shrink_to(ITEMS_KEPT_MAX);
     }
@@ -111,6 +116,14 @@ impl Submissions {
         let start = self.bodies.len();
         self.bodies.extend_from_slice(body);
         self.push(from, Ask::Write(op), start..self.bodies.len());
+    }
+
+    /// Counts the memory that a write needs in flight beyond its body, and returns it.
+    #[inline]
+    pub(crate) fn count_changes(&mut self, op: OpCode, body: &[u8]) -> usize {
+        let memory = pending_memory(op, body);
+        self.pending_memory += memory;
+        memory
     }
 
     /// Adds a request without a body.
@@ -130,6 +143,7 @@ impl Submissions {
     pub fn append(&mut self, other: &mut Submissions) {
         let shift = self.bodies.len();
         self.bodies.append(&mut other.bodies);
+        self.pending_memory += std::mem::take(&mut other.pending_memory);
         self.items.extend(other.items.drain(..).map(|mut item| {
             item.body = item.body.start + shift..item.body.end + shift;
             item

@@ -238,7 +238,8 @@ impl Connection {
     pub(super) fn submit(&mut self, op: OpCode, xid: i32, body: &[u8], desk: &mut Desk<'_>) {
         self.gate.write_size_max = self.gate.write_size_max.max(body.len());
         if self.gate.is_open_for_writes() {
-            self.gate.submitted(op, xid, desk.now, body.len() + self.identity_bytes);
+            let size = body.len() + self.identity_bytes + desk.submissions.count_changes(op, body);
+            self.gate.submitted(op, xid, desk.now, size);
             let ids = &self.ids;
             let (connection, session, arrived) = (self.id, self.session, desk.now);
             let origin = Origin { connection, session, xid, ids, arrived };
@@ -318,7 +319,8 @@ impl Connection {
             }
             Kind::Held(ids) => {
                 self.gate.held -= 1;
-                let kind = self.gate.count_submitted(body.len() + self.identity_bytes);
+                let changes = desk.submissions.count_changes(waiting.op, body);
+                let kind = self.gate.count_submitted(body.len() + self.identity_bytes + changes);
                 let at = waiting.body.end;
                 self.gate.waiting.push_front(Waiting {
                     op: waiting.op,

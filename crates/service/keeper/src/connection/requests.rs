@@ -2,6 +2,7 @@
 
 use super::read_level::READS_SCHEME;
 use super::{Connection, Desk, Phase, Reply, Then};
+use crate::prepare::pending_memory;
 use auth::Unproved;
 use base::Zxid;
 use jute::{Decode, Reader};
@@ -71,6 +72,15 @@ impl Connection {
         let header = RequestHeader::decode(&mut Reader::new(frame)).ok();
         let op = header.and_then(|header| OpCode::from_number(header.op));
         self.is_open() && op.is_some_and(|op| matches!(route(op, false), Route::Write))
+    }
+
+    /// What a write counts in flight: its frame, the identities, and the memory for its changes.
+    #[must_use]
+    pub fn size_in_flight(&self, frame: &[u8]) -> usize {
+        let mut reader = Reader::new(frame);
+        let header = RequestHeader::decode(&mut reader).ok();
+        let op = header.and_then(|header| OpCode::from_number(header.op));
+        frame.len() + self.identity_bytes + op.map_or(0, |op| pending_memory(op, reader.rest()))
     }
 
     pub(super) fn request(&mut self, frame: &[u8], desk: &mut Desk<'_>) {

@@ -15,7 +15,7 @@ mod reconfig;
 mod session;
 
 pub(crate) use changes::Changes;
-pub(crate) use multi::{SubRequest, makes_ephemeral, read_multi};
+pub(crate) use multi::{SubRequest, makes_ephemeral, pending_memory, read_multi};
 pub(crate) use reconfig::{next_members, second_voter};
 
 use crate::{AskMembers, Config, Ids};

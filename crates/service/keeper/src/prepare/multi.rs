@@ -186,6 +186,27 @@ pub(crate) fn read_multi(request: Reader<'_>) -> Result<Vec<SubRequest<'_>>, Err
     Ok(requests)
 }
 
+/// The memory that the primary needs for a write until it is applied, beyond the size of its body.
+/// Only a multi of many operations needs much: each is small, but its changes are not.
+#[inline]
+pub(crate) fn pending_memory(op: OpCode, body: &[u8]) -> usize {
+    let may_have_many = op == OpCode::Multi && body.len() > OPERATIONS_FREE * OPERATION_SIZE_MIN;
+    if may_have_many { memory_of_operations(body) } else { 0 }
+}
+
+#[inline(never)]
+fn memory_of_operations(body: &[u8]) -> usize {
+    let mut ops = MultiIter::new(Reader::new(body));
+    let next = || SubRequest::decode(ops.next_op().ok()??, &mut ops.reader).ok();
+    std::iter::from_fn(next).skip(OPERATIONS_FREE).count() * OPERATION_MEMORY
+}
+
+/// The operations of a multi that are not counted, so that ordinary multis need not be decoded.
+const OPERATIONS_FREE: usize = 64;
+/// The encoded size of a delete with the shortest path.
+const OPERATION_SIZE_MIN: usize = 19;
+/// An operation makes one or two changes of 176 bytes each, in a queue that grows by doubling.
+const OPERATION_MEMORY: usize = 384;
 /// The expected number of operations in a multi. Most multis have no more than this.
 const REQUESTS_EXPECTED: usize = 16;
 

@@ -1,6 +1,6 @@
 //! Tests of the limits on what one connection holds, and on the work of one turn.
 
-use super::harness::{Fixture, create, create_with, request};
+use super::harness::{Fixture, create, create_with, multi, request};
 use super::{get, set};
 use crate::{ConnectionLimits, Limit};
 use jute::{Encode, Writer};
@@ -164,6 +164,15 @@ fn writes_in_flight_are_limited_by_their_size_with_identities() {
     assert_eq!(fixture.pending(), 3);
     fixture.deliver_all();
     assert!(fixture.wants_more(a));
+}
+
+#[test]
+fn the_operations_of_a_large_multi_count_in_flight() {
+    let mut fixture = Fixture::new();
+    let a = limited(&mut fixture, |limits| limits.in_flight_bytes = 100_000);
+    let creates = [("/n", 2); 200];
+    (0..10).for_each(|xid| fixture.send(a, request(xid, OpCode::Multi, multi(&creates))));
+    assert_eq!(fixture.pending(), 2, "each has 10 kB, and its changes take 50 kB");
 }
 
 #[test]

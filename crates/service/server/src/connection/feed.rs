@@ -218,10 +218,12 @@ impl FrameSplitter<'_> {
     /// back is later submitted without regard to the server's limit, so large ones wait here.
     #[inline]
     fn must_wait(&self, frame: &[u8], connection: &Connection) -> bool {
-        frame.len() + connection.identity_bytes() > SMALL_MAX_BYTES
+        let size = frame.len() + connection.identity_bytes();
+        size > FEW_OPERATIONS_BYTES
             && connection.is_write(frame)
             && (self.in_flight >= self.service.hub.limits.in_flight_bytes
                 || !connection.submits_at_once())
+            && (size > SMALL_MAX_BYTES || connection.size_in_flight(frame) > SMALL_MAX_BYTES)
     }
 
     /// Whether the client's address may have the session that a connect request asks for.
@@ -364,6 +366,8 @@ impl WatchSource for LazyWatches<'_> {
 const FRAMES_MAX: usize = 128;
 /// A write of at most this size, with its identities, never waits for other connections' writes.
 const SMALL_MAX_BYTES: usize = 4096;
+/// A multi of at most this size has so few operations that they do not count.
+const FEW_OPERATIONS_BYTES: usize = 1024;
 /// Offset in a connect request, after the protocol version.
 const LAST_ZXID_AT: usize = 4;
 /// Offset in a connect request, after the protocol version, the last zxid and the timeout.
