@@ -3,68 +3,174 @@
 //! Raft, Paxos and Totem hold the log in memory, because they do not know yet which entries are
 //! committed. ZAB and a standalone server apply it at once, but the deletes in it may free no usable
 //! memory, because a loaded tree has another layout than the one that they were first applied to. A
-//! member with too long a log could never start again. A snapshot is therefore due at half the
-//! limit, and at the limit the host delays large writes until the snapshot is complete.
+//! member with too long a log could never start again. There are three steps:
+//!
+//! 1. At half the limit, a snapshot is due.
+//! 2. At the limit, the host delays its clients' large writes until the snapshot is complete.
+//! 3. The other members may still admit writes. At a third above the limit, a member with a journal
+//!    of slots therefore takes no more messages from them either.
+//!
+//! Such a member loads all slots after its base. The base follows the snapshot only as far as the
+//! engine has moved slots out of memory, so those slots are counted separately.
 
-/// The size of the log since the start of the last complete snapshot.
+use base::Time;
+use std::collections::VecDeque;
+use std::time::Duration;
+
+/// The size of the log that a start would need. Positions count all bytes logged since the start.
 #[derive(Debug)]
 pub(crate) struct LogBacklog {
     /// The limit in bytes.
     pub(crate) bytes_max: u64,
-    bytes: u64,
-    /// The part of `bytes` that the snapshot in progress covers; `None` if there is no snapshot.
-    covered: Option<u64>,
-    /// Whether the last snapshot failed. The next one then waits for its usual turn.
-    has_failed: bool,
+    /// The position at the end of the log.
+    end: u64,
+    /// The position at which the last complete snapshot began.
+    covered: u64,
+    snapshot: Snapshot,
+    /// `None` unless the member has logged slots.
+    slots: Option<Slots>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Snapshot {
+    None,
+    /// It began at this position.
+    InProgress(u64),
+    /// The last one failed, and may be retried at this time.
+    Failed(Time),
+}
+
+#[derive(Debug, Default)]
+struct Slots {
+    /// A position at or before the base.
+    base: u64,
+    /// The indexes of some slots after the base, each with the position at its end.
+    samples: VecDeque<(u64, u64)>,
 }
 
 impl LogBacklog {
     /// A backlog without a limit.
     pub(crate) fn new() -> LogBacklog {
-        LogBacklog { bytes_max: u64::MAX, bytes: 0, covered: None, has_failed: false }
+        LogBacklog {
+            bytes_max: u64::MAX,
+            end: 0,
+            covered: 0,
+            snapshot: Snapshot::None,
+            slots: None,
+        }
     }
 
     /// Counts a transaction or request of this size.
     #[inline]
     pub(crate) fn logged(&mut self, size: u64) {
-        self.bytes += size + ENTRY_OVERHEAD;
+        self.end += size + ENTRY_OVERHEAD;
+    }
+
+    /// Records that the slot with this index holds the entries that were just counted.
+    #[inline]
+    pub(crate) fn slot_logged(&mut self, index: u64) {
+        let Slots { base, samples } = self.slots.get_or_insert_default();
+        let last = samples.back().map_or(*base, |(_, position)| *position);
+        if self.end - last >= SAMPLE_BYTES.min(self.bytes_max / 64) {
+            samples.push_back((index, self.end));
+        }
+    }
+
+    /// Records that the log now begins after this index. Slots that were removed from its end count
+    /// until the base has passed the slots that replace them.
+    pub(crate) fn base_moved(&mut self, index: u64) {
+        let Some(Slots { base, samples }) = &mut self.slots else { return };
+        while let Some((_, position)) = samples.pop_front_if(|(slot, _)| *slot <= index) {
+            *base = position;
+        }
+    }
+
+    /// Records that the last snapshot, a received one, has replaced the log.
+    pub(crate) fn log_replaced(&mut self) {
+        if let Some(slots) = &mut self.slots {
+            *slots = Slots { base: self.covered, samples: VecDeque::new() };
+        }
+    }
+
+    pub(crate) fn has_slots(&self) -> bool {
+        self.slots.is_some()
+    }
+
+    /// The bytes of the slots that a start would load; 0 if there are none.
+    fn loaded(&self) -> u64 {
+        self.slots.as_ref().map_or(0, |slots| self.end - slots.base)
     }
 
     /// Whether a snapshot must begin now, however recent the last one is.
     #[inline]
     pub(crate) fn needs_snapshot(&self) -> bool {
-        self.bytes >= self.bytes_max / 2 && self.covered.is_none() && !self.has_failed
+        let uncovered = self.end - self.covered;
+        uncovered >= self.bytes_max / 8
+            && matches!(self.snapshot, Snapshot::None)
+            && (uncovered >= self.bytes_max / 2 || self.loaded() >= self.bytes_max)
     }
 
-    /// Whether large writes must wait for the snapshot in progress.
+    /// Whether writes wait for a snapshot that has failed, and it is time for another attempt.
+    pub(crate) fn needs_retry(&self, now: Time) -> bool {
+        matches!(self.snapshot, Snapshot::Failed(at) if at <= now) && self.is_full()
+    }
+
+    /// Whether large writes must wait for a snapshot.
     pub(crate) fn is_full(&self) -> bool {
-        self.bytes >= self.bytes_max && self.covered.is_some()
+        match self.snapshot {
+            Snapshot::None => false,
+            Snapshot::InProgress(_) => self.loaded().max(self.end - self.covered) >= self.bytes_max,
+            Snapshot::Failed(_) => self.loaded() >= self.bytes_max,
+        }
+    }
+
+    /// Whether the messages of other members must wait for a snapshot too.
+    pub(crate) fn is_overfull(&self) -> bool {
+        self.is_full() && self.loaded() / 4 >= self.bytes_max / 3
     }
 
     pub(crate) fn snapshot_began(&mut self) {
-        self.covered = Some(self.bytes);
+        self.snapshot = Snapshot::InProgress(self.end);
     }
 
     pub(crate) fn snapshot_taken(&mut self) {
-        self.bytes -= self.covered.take().unwrap_or(0);
-        self.has_failed = false;
+        if let Snapshot::InProgress(at) = std::mem::replace(&mut self.snapshot, Snapshot::None) {
+            self.covered = at;
+        }
     }
 
-    pub(crate) fn snapshot_failed(&mut self) {
-        (self.covered, self.has_failed) = (None, true);
+    pub(crate) fn snapshot_failed(&mut self, now: Time) {
+        self.snapshot = Snapshot::Failed(now + RETRY_AFTER);
     }
 }
 
 /// The memory of a loaded entry apart from its bytes.
 const ENTRY_OVERHEAD: u64 = 128;
+/// The most by which the slots that a start loads are overestimated, apart from one slot.
+const SAMPLE_BYTES: u64 = 256 << 10;
+/// A failed snapshot may have cost much work, and logs an error.
+const RETRY_AFTER: Duration = Duration::from_secs(5);
 
 #[cfg(test)]
 mod tests {
-    use super::LogBacklog;
+    use super::{ENTRY_OVERHEAD, LogBacklog, RETRY_AFTER};
+    use base::Time;
+
+    fn limited() -> LogBacklog {
+        LogBacklog { bytes_max: 10_000, ..LogBacklog::new() }
+    }
+
+    /// Logs slots of 1,000 bytes.
+    fn log(backlog: &mut LogBacklog, indexes: std::ops::RangeInclusive<u64>) {
+        for index in indexes {
+            backlog.logged(1000 - ENTRY_OVERHEAD);
+            backlog.slot_logged(index);
+        }
+    }
 
     #[test]
     fn snapshot_is_due_at_half_the_limit_and_writes_wait_only_while_it_runs() {
-        let mut backlog = LogBacklog { bytes_max: 10_000, ..LogBacklog::new() };
+        let mut backlog = limited();
         let state = |backlog: &LogBacklog| (backlog.needs_snapshot(), backlog.is_full());
         backlog.logged(4000);
         assert_eq!(state(&backlog), (false, false));
@@ -76,8 +182,42 @@ mod tests {
         backlog.snapshot_taken();
         assert_eq!(state(&backlog), (true, false), "the later writes are not covered");
         backlog.snapshot_began();
-        backlog.logged(6000);
-        backlog.snapshot_failed();
+        backlog.logged(60_000);
+        assert!(!backlog.is_overfull(), "a start does not load this log");
+        backlog.snapshot_failed(Time::ZERO);
         assert_eq!(state(&backlog), (false, false), "no loop of attempts, and no endless wait");
+    }
+
+    #[test]
+    fn slots_count_until_the_base_has_passed_them() {
+        let mut backlog = limited();
+        log(&mut backlog, 1..=9);
+        backlog.snapshot_began();
+        backlog.snapshot_taken();
+        log(&mut backlog, 10..=11);
+        assert!(backlog.needs_snapshot(), "the snapshot has not moved the base");
+        backlog.base_moved(5);
+        assert!(!backlog.needs_snapshot());
+        log(&mut backlog, 12..=19);
+        backlog.snapshot_began();
+        assert!(backlog.is_overfull());
+        backlog.snapshot_taken();
+        backlog.log_replaced();
+        assert_eq!(backlog.loaded(), 0);
+    }
+
+    #[test]
+    fn slots_wait_for_a_snapshot_that_fails_and_is_retried() {
+        let mut backlog = limited();
+        let later = Time::ZERO + RETRY_AFTER;
+        let state = |it: &LogBacklog| (it.needs_retry(later), it.is_full(), it.is_overfull());
+        log(&mut backlog, 1..=9);
+        backlog.snapshot_failed(Time::ZERO);
+        assert_eq!(state(&backlog), (false, false, false));
+        log(&mut backlog, 10..=13);
+        assert_eq!(state(&backlog), (true, true, false));
+        assert!(!backlog.needs_retry(Time::ZERO));
+        log(&mut backlog, 14..=14);
+        assert_eq!(state(&backlog), (true, true, true));
     }
 }

@@ -290,6 +290,7 @@ impl<S: Shared> Member<S> {
         }
         self.show_followed(); // a ring has no event for a membership change
         self.follow_files(now);
+        self.snapshot_wanted |= self.backlog.needs_retry(now);
         self.keeper.set_joiners(self.engine.joiners());
         self.drive_engine(now, wall, broadcast::Input::TimerExpired, out);
     }

@@ -86,6 +86,8 @@ pub(crate) struct Driver {
     outputs: Vec<Output>,
     /// Empty between rounds. Kept only to reuse its allocation.
     facts: Vec<LinkEvent>,
+    /// The messages of other members that wait for a snapshot.
+    held: Vec<LinkEvent>,
     /// The records appended to the journal since the last commit began.
     batch: Batch,
     /// The commit in progress on the `log-sync` thread, for its metrics.
@@ -151,6 +153,7 @@ impl Driver {
             client_address: None,
             outputs,
             facts: Vec::new(),
+            held: Vec::new(),
             batch: Batch::default(),
             syncing: None,
             published,
@@ -201,6 +204,7 @@ impl Driver {
             self.is_installing = false;
             self.handle(input);
             self.finish_compaction();
+            self.take_in(Vec::new()); // the messages that have waited for it
         }
         if timer && self.deadline().is_some_and(|deadline| deadline <= started) {
             self.handle(Input::TimerExpired { wall: self.clock.wall() });
@@ -241,6 +245,9 @@ impl Driver {
     /// a link determines how new ones are handled. The messages that result from the events and
     /// from the requests are then sent together.
     fn take_in(&mut self, mut facts: Vec<LinkEvent>) {
+        if self.member.is_log_overfull() || !self.held.is_empty() {
+            self.hold_or_release(&mut facts);
+        }
         for fact in facts.drain(..) {
             let wall = self.clock.wall();
             let Some(input) = self.peers.admit(fact, wall) else { continue };

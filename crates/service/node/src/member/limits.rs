@@ -25,17 +25,25 @@ impl<S: Shared> Member<S> {
         self.transfer.backlog_bytes_max = bytes_max;
     }
 
-    /// Whether the host should delay large writes until the snapshot in progress is complete.
+    /// Whether the host should delay large writes until a snapshot is complete.
     #[must_use]
     pub fn is_log_full(&self) -> bool {
         self.backlog.is_full()
+    }
+
+    /// Whether the host should also delay the messages of other members until then.
+    #[must_use]
+    pub fn is_log_overfull(&self) -> bool {
+        self.backlog.is_overfull()
     }
 }
 
 /// The backlog of a member that starts with this log.
 pub(super) fn backlog_of(log: &Log) -> LogBacklog {
     let mut backlog = LogBacklog::new();
-    let items = log.slots.iter().flat_map(|slot| slot.entries());
-    items.for_each(|(_, item)| backlog.logged(item.len() as u64));
+    for slot in &log.slots {
+        backlog.logged(slot.body.len() as u64);
+        backlog.slot_logged(slot.index);
+    }
     backlog
 }

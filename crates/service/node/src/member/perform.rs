@@ -212,7 +212,10 @@ impl<S: Shared> Member<S> {
                 self.keep_cut(from, out);
                 Output::Cut { lsn, from }
             }
-            Record::Base(base) => Output::Base { lsn, base },
+            Record::Base(base) => {
+                self.backlog.base_moved(base.index);
+                Output::Base { lsn, base }
+            }
             Record::Announced(base) => {
                 self.keep_replaced(&base, out);
                 Output::Announced { lsn, base }
@@ -238,6 +241,7 @@ impl<S: Shared> Member<S> {
             count(*at, item);
         } else if let Record::Slot(slot) = record {
             self.engine.each_item(slot, &mut count);
+            self.backlog.slot_logged(slot.index);
         }
         is_due || self.backlog.needs_snapshot()
     }
@@ -277,12 +281,21 @@ impl<S: Shared> Member<S> {
     /// Takes a snapshot if one is due and everything in the tree is committed. Until a member has a
     /// role, the tail of its log may still be discarded, so that tail must not be included in a
     /// snapshot.
+    #[inline]
     pub(super) fn snapshot_if_wanted(&mut self, now: Time, out: &mut Vec<Output>) {
-        if !(self.snapshot_wanted && self.settled) {
+        if self.snapshot_wanted {
+            self.snapshot_if_possible(now, out);
+        }
+    }
+
+    #[cold]
+    fn snapshot_if_possible(&mut self, now: Time, out: &mut Vec<Output>) {
+        let is_urgent = self.backlog.needs_snapshot() || self.backlog.needs_retry(now);
+        // A member that catches up may log much before it has a role.
+        if !(self.settled || is_urgent && self.has_committed_tree()) {
             return;
         }
         self.snapshot_wanted = false;
-        let is_urgent = self.backlog.needs_snapshot();
         let began =
             if is_urgent { self.snapshots.begin_at_once(now) } else { self.snapshots.begin(now) };
         if began {

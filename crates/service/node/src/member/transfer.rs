@@ -99,6 +99,17 @@ impl<S: Shared> Member<S> {
         self.transfer.fetching.as_ref().map(|fetching| fetching.link)
     }
 
+    /// Whether the tree is this member's own and holds only committed transactions, whatever the
+    /// member's role. A member with a journal of slots applies no others.
+    pub(super) fn has_committed_tree(&self) -> bool {
+        let Transfer { fetching, installing, has_discarded, .. } = &self.transfer;
+        self.backlog.has_slots()
+            && fetching.is_none()
+            && installing.is_none()
+            && !has_discarded
+            && !self.keeper.is_silent()
+    }
+
     /// Frees this member's tree to make room for the one that it is receiving. Returns whether it
     /// did. If the transfer then fails, the member stops with [`Output::Fatal`], and the host must
     /// recover it from its files.
@@ -273,6 +284,7 @@ impl<S: Shared> Member<S> {
         self.shared.read(|tree| self.engine.replaced(tree));
         // From here on, the old history on disk is invalid.
         out.push(Output::Install { at });
+        self.backlog.log_replaced();
         let rest = if let [only] = &rest[..] { only.clone() } else { rest.concat().into() };
         self.tell_engine(now, broadcast::Input::SnapshotInstalled { link, at, rest }, out);
     }
@@ -286,7 +298,7 @@ impl<S: Shared> Member<S> {
         out: &mut Vec<Output>,
     ) {
         self.snapshots.end(now);
-        self.backlog.snapshot_failed();
+        self.backlog.snapshot_failed(now);
         self.events.push(Event::SnapshotFailed { zxid, reason: reason.clone() });
         match self.transfer.installing.take_if(|installing| installing.begun) {
             Some(Installing { link, .. }) => {

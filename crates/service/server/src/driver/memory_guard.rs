@@ -15,6 +15,7 @@
 use super::Driver;
 use crate::hub::SharedHub;
 use crate::memory::{ProcessLimit, percent_of};
+use crate::peers::LinkEvent;
 use crate::published::Published;
 use crate::settings::Settings;
 use base::Time;
@@ -35,6 +36,7 @@ pub(crate) struct MemoryGuard {
     initial_size: Option<usize>,
     /// Whether the member has stopped, and the server restarts when the snapshot has ended.
     is_compacting: bool,
+    has_warned_of_log: bool,
 }
 
 #[derive(Debug, Default)]
@@ -59,9 +61,15 @@ impl MemoryGuard {
         member.limit_log(settings.startup_log_bytes() as u64);
         member.limit_transfer_backlog(settings.peer_queue_bytes() / 2);
         published.tree_limit.store(limits.tree_bytes, Ordering::Relaxed);
-        let (process, policy) = (ProcessLimit::of_system(), Policy::default());
-        let (reviewed_at, initial_size, is_compacting) = (Time::ZERO, None, false);
-        MemoryGuard { limits, process, reviewed_at, policy, initial_size, is_compacting }
+        MemoryGuard {
+            limits,
+            process: ProcessLimit::of_system(),
+            reviewed_at: Time::ZERO,
+            policy: Policy::default(),
+            initial_size: None,
+            is_compacting: false,
+            has_warned_of_log: false,
+        }
     }
 }
 
@@ -73,6 +81,28 @@ impl Driver {
             self.memory_guard.reviewed_at = now;
             self.review_memory();
         }
+    }
+
+    /// Takes the messages out of `facts` while the log is overfull, and puts them back afterwards.
+    /// A link reads no further while its messages wait. Other events pass, so that links can close.
+    #[cold]
+    pub(super) fn hold_or_release(&mut self, facts: &mut Vec<LinkEvent>) {
+        if !self.member.is_log_overfull() {
+            facts.splice(..0, self.held.drain(..));
+            self.memory_guard.has_warned_of_log = false;
+            return;
+        }
+        if !std::mem::replace(&mut self.memory_guard.has_warned_of_log, true) {
+            tracing::warn!(
+                "a longer log could not be loaded at the next start: this member takes no messages \
+                 from the others until a snapshot is complete"
+            );
+        }
+        let is_message = |fact: &mut LinkEvent| {
+            matches!(fact, LinkEvent::Received { .. } | LinkEvent::UdpReadable)
+        };
+        self.held.extend(facts.extract_if(.., is_message));
+        self.held.retain(|fact| !self.peers.is_obsolete(fact));
     }
 
     /// Has the server restart if it was waiting for this snapshot to do so.

@@ -283,6 +283,11 @@ impl Peers {
         self.udp.as_ref().map(|udp| udp.figures()).unwrap_or_default()
     }
 
+    /// Whether the event holds bytes from a link that is no longer open.
+    pub(crate) fn is_obsolete(&self, fact: &LinkEvent) -> bool {
+        matches!(fact, LinkEvent::Received { link, .. } if !self.open.contains_key(link))
+    }
+
     /// Converts a link event into an input for the member; `None` if the event is obsolete. The
     /// caller must then call [`Peers::next_datagram`] to get any datagrams that were read.
     pub(crate) fn admit(&mut self, fact: LinkEvent, wall: WallTime) -> Option<Input> {
