@@ -5,6 +5,7 @@ use crate::dropped::Dropped;
 use crate::election::{OtherFiles, Settings, Vote};
 use crate::ensemble::Ensemble;
 use crate::founding::Founding;
+use crate::generations::Disks;
 use crate::history::History;
 use crate::identity::Identity;
 use crate::learner::is_observer;
@@ -54,6 +55,9 @@ pub(crate) struct Core {
     /// The configuration in the service's state, as of the last time that the state was loaded or
     /// replaced.
     pub(crate) shown: Shown,
+    /// Whether this member has started on an operator's file, and no configuration of the ensemble
+    /// has listed it since.
+    pub(crate) is_joining: bool,
     /// The ensemble's identity as this member has stored it; `None` if the host keeps none.
     pub(crate) identity: Option<Identity>,
     /// The identity that this member assigns to an ensemble that has none.
@@ -65,10 +69,11 @@ pub(crate) struct Core {
     /// entries that it applied at startup are committed.
     pub(crate) has_served: bool,
     pub(crate) dropped: Dropped,
+    pub(crate) disks: Disks,
     /// [`Safeguards::with_empty_vote_guard`].
     pub(crate) guards_empty_vote: bool,
-    /// Whether this member abstained from its last election because it has no data. If so, its
-    /// promise to the elected leader does not count either.
+    /// Whether this member abstained from its last election because its disk is empty or outdated.
+    /// If so, its promise to the elected leader does not count either.
     pub(crate) has_abstained: bool,
     /// [`Safeguards::with_standalone_data_guard`].
     pub(crate) guards_standalone_data: bool,
@@ -94,15 +99,16 @@ impl Core {
         let Safeguards { shown, identity, state, guards_empty_vote, guards_standalone_data } =
             safeguards;
         let stored_state = state.filter(|_| identity.is_some());
-        let EnsembleState { voters, provisional, conflicts, starts } =
+        let EnsembleState { voters, provisional, conflicts, starts, generations } =
             stored_state.clone().unwrap_or_default();
         let Config { me, committed, last_seen, .. } = config;
         let Config { reconfig, multi_address, listen_on_all, observer_port, limits, .. } = config;
         let Durable { accepted_epoch, current_epoch, last, recent, is_lost, configuration } =
             durable;
         let (entries, bytes) = (limits.recent_entries, limits.recent_bytes);
+        let is_joining = stored_state.is_some() && committed.version() == 0;
         let mut ensemble = Ensemble::new(me, committed, last_seen);
-        ensemble.set_in_force(if reconfig { Vec::new() } else { voters });
+        ensemble.set_in_force(voters);
         Core {
             me,
             limits,
@@ -121,12 +127,14 @@ impl Core {
             is_lost,
             shown_configuration: configuration,
             shown,
+            is_joining,
             identity: identity.map(|(stored, _)| stored),
             unused_identity: identity.map_or(Identity(0), |(_, unused)| unused),
             stored_state,
             founding: Founding { provisional, conflicts, ..Founding::default() },
             has_served: false,
             dropped: Dropped::new(starts),
+            disks: Disks::new(me, generations),
             guards_empty_vote,
             has_abstained: false,
             guards_standalone_data,

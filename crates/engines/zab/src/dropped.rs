@@ -85,8 +85,7 @@ impl Core {
         }
     }
 
-    /// Persists the starts if they have changed. This is done with the first ping of an epoch, so
-    /// that the write does not delay a failover.
+    /// Persists the starts if they have changed.
     pub(crate) fn store_epoch_starts(&mut self, out: &mut Vec<Output>) {
         if std::mem::take(&mut self.dropped.is_unstored) {
             self.store_state(out);

@@ -286,6 +286,9 @@ impl Zab {
 
     fn durable(&mut self, upto: Lsn, now: Time, out: &mut Vec<Output>) {
         let entries = self.core.history.durable(upto);
+        if self.core.has_new_generation() {
+            self.announce_generation(out);
+        }
         match &mut self.role {
             Role::Leading(leading) => {
                 let ended = leading.durable(&mut self.core, now, out);

@@ -5,7 +5,7 @@
 //! without those of the other. The same holds for the lists in force after the configuration file
 //! was edited; see `voters`.
 
-use crate::voters::Voters;
+use crate::voters::{InForce, Voters};
 use base::NodeId;
 use broadcast::Addresses;
 use sorted::SortedSet;
@@ -18,7 +18,7 @@ pub(crate) struct Ensemble {
     pub(crate) committed: Membership,
     next: Option<Membership>,
     /// The voter lists in force. If there are none, only the configurations count.
-    in_force: Vec<Voters>,
+    in_force: InForce,
     /// The lists in force that differ from that of `committed`.
     earlier: Vec<Voters>,
     /// Whether the oracle allows this member to continue alone; `None` if there is no oracle.
@@ -27,7 +27,7 @@ pub(crate) struct Ensemble {
 
 impl Ensemble {
     pub(crate) fn new(me: NodeId, committed: Membership, next: Option<Membership>) -> Ensemble {
-        let (in_force, earlier) = (Vec::new(), Vec::new());
+        let (in_force, earlier) = (InForce::default(), Vec::new());
         let mut ensemble = Ensemble { me, committed, next: None, in_force, earlier, oracle: None };
         if let Some(next) = next {
             ensemble.see(next);
@@ -63,7 +63,7 @@ impl Ensemble {
     }
 
     /// The voter lists in force.
-    pub(crate) fn in_force(&self) -> &[Voters] {
+    pub(crate) fn in_force(&self) -> &InForce {
         &self.in_force
     }
 
@@ -72,10 +72,10 @@ impl Ensemble {
         &self.earlier
     }
 
-    pub(crate) fn set_in_force(&mut self, lists: Vec<Voters>) {
+    pub(crate) fn set_in_force(&mut self, in_force: InForce) {
         let differs = |list: &&Voters| Voters::of(&self.committed).as_ref() != Some(*list);
-        self.earlier = lists.iter().filter(differs).cloned().collect();
-        self.in_force = lists;
+        self.earlier = in_force.lists.iter().filter(differs).cloned().collect();
+        self.in_force = in_force;
     }
 
     /// Whether the member votes in a list in force that differs from the committed configuration.
@@ -85,8 +85,13 @@ impl Ensemble {
 
     /// Whether `members` are a quorum of every configuration in effect and every list in force.
     pub(crate) fn is_quorum(&self, members: &SortedSet<NodeId>) -> bool {
-        self.is_configured_quorum(members)
-            && self.earlier.iter().all(|list| list.is_quorum(members))
+        self.is_configured_quorum(members) && self.is_earlier_quorum(members)
+    }
+
+    /// Whether `members` are a quorum of every list in force that differs from the committed
+    /// configuration.
+    pub(crate) fn is_earlier_quorum(&self, members: &SortedSet<NodeId>) -> bool {
+        self.earlier.iter().all(|list| list.is_quorum(members))
     }
 
     /// Whether `members` are a quorum of every configuration in effect.

@@ -21,7 +21,7 @@ use crate::ensemble::sid;
 use crate::identity::Identity;
 use crate::leader::peers;
 use crate::state::EnsembleState;
-use crate::voters::Voters;
+use crate::voters::InForce;
 use crate::{OBSERVERS, QUORUM};
 use base::{Lsn, NodeId, Time, Zxid};
 use broadcast::Inbound;
@@ -65,7 +65,7 @@ pub(crate) struct Learning {
     /// The leader's state, if LEADERINFO has reported it.
     state: Option<EnsembleState>,
     /// The voters that NEWLEADER has named, if the leader itself sent it.
-    voters: Option<Voters>,
+    voters: Option<InForce>,
     /// Whether this learner has connected as an observer.
     observes: bool,
     /// The synchronization method, once the leader has chosen it.

@@ -30,6 +30,7 @@ mod election;
 mod engine;
 mod ensemble;
 mod founding;
+mod generations;
 mod history;
 mod identity;
 mod leader;

@@ -13,7 +13,7 @@ use base::{NodeId, Zxid};
 use broadcast::{Context, Item, Output, Record};
 use sorted::SortedSet;
 use trace::Ensemble as Event;
-use wire::quorum::{CONFIGURATION, Membership, NEXT_CONFIGURATION, Server};
+use wire::quorum::{CONFIGURATION, Membership, NEXT_CONFIGURATION, PeerType, Server};
 
 impl Core {
     /// The configuration in an entry, if the entry is a reconfiguration.
@@ -75,7 +75,9 @@ impl Core {
     /// Whether `members` suffice to discard the next configuration. Its own quorum may never
     /// promise: a new voter that has the entry is ahead of this leader, but cannot lead.
     pub(crate) fn is_quorum_without_next(&self, members: &SortedSet<NodeId>) -> bool {
-        self.lacks_next_entry() && self.ensemble.is_committed_quorum(members)
+        self.lacks_next_entry()
+            && self.ensemble.is_committed_quorum(members)
+            && self.ensemble.is_earlier_quorum(members)
     }
 
     /// Reconciles the next configuration with a history that was loaded or replaced as a whole.
@@ -131,10 +133,16 @@ impl Core {
         if !self.ensemble.activate(membership) {
             return false;
         }
-        self.history.persist(Record::Text { name: CONFIGURATION, text }, out);
+        // A server does not start without its own line, so one that waits to be added keeps its
+        // file. The stored voters stop it from leading under that file.
+        self.is_joining &= self.ensemble.committed.server(sid(self.me)).is_none();
+        if !self.is_joining {
+            self.history.persist(Record::Text { name: CONFIGURATION, text }, out);
+        }
         if self.ensemble.next().is_none() {
             self.history.persist(Record::Text { name: NEXT_CONFIGURATION, text: None }, out);
         }
+        self.align_voters(out);
         tell(Event::ConfigurationChanged { version }, out);
         true
     }
@@ -173,10 +181,9 @@ impl Core {
     /// The parts of the configuration that this member's current role depends on. If a new
     /// configuration changes any of these parts, the member must rejoin.
     pub(crate) fn place(&self, leader: NodeId) -> RoleConfig {
-        let server = |of| self.ensemble.committed.server(sid(of));
+        let role = self.ensemble.committed.server(sid(self.me)).map(Server::role);
         RoleConfig {
-            is_voter: self.ensemble.committed.is_voter(sid(self.me)),
-            role: server(self.me).map(Server::role),
+            observes: role == Some(PeerType::Observer),
             leader: self.ensemble.quorum_addresses(leader),
         }
     }
@@ -201,7 +208,7 @@ pub(crate) enum Shown {
 /// either, the member must rejoin.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RoleConfig {
-    is_voter: bool,
-    role: Option<wire::quorum::PeerType>,
+    /// A server that the configuration does not list follows as a voter does.
+    observes: bool,
     leader: Option<broadcast::Addresses>,
 }

@@ -51,7 +51,8 @@ impl Safeguards {
 
     /// Makes a member without data abstain from elections if the ensemble already has a history,
     /// unless all voters take part. The member's disk may have been replaced without the host
-    /// noticing, in which case [`Durable::is_lost`] is not set.
+    /// noticing, in which case [`Durable::is_lost`] is not set. With
+    /// [`Safeguards::with_ensemble_state`], a member that starts on an earlier disk abstains too.
     ///
     /// [`Durable::is_lost`]: crate::Durable::is_lost
     #[must_use]

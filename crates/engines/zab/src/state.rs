@@ -4,9 +4,12 @@
 //!
 //! ```text
 //! voters=1,2,3        a voter list in force; there are several during a change (`voters`)
+//! version=300000000   the zxid at which the lists took effect, in hexadecimal
 //! provisional=2,3     the ensemble is provisional, and these voters have joined (`founding`)
 //! conflicts=1         these voters have another history, so this member does not serve
 //! start=4,30000002a   epoch 4 follows this zxid; both are hexadecimal (`dropped`)
+//! generation=1,7      member 1 has written this disk, whose generation is 7 (`generations`)
+//! seen=2,5            member 2 has announced generation 5
 //! epoch=4             only in messages: the sender's current epoch
 //! entries=true        only in messages: whether the sender's history has entries
 //! ```
@@ -14,9 +17,10 @@
 
 use crate::core::Core;
 use crate::dropped::EpochStart;
+use crate::generations::Generations;
 use crate::identity::Identity;
 use crate::suffix;
-use crate::voters::Voters;
+use crate::voters::{InForce, Voters};
 use base::{NodeId, Zxid};
 use broadcast::{Output, Record};
 use sorted::SortedSet;
@@ -26,14 +30,15 @@ use std::fmt;
 /// with the epochs, because it describes the same history.
 pub const ENSEMBLE_STATE: &str = "ensembleState";
 
-/// The voters under which a member last served, whether its ensemble is provisional, and where its
-/// recent epochs began. The default is the state of a member that has stored none.
+/// The voters under which a member last served, whether its ensemble is provisional, where its
+/// recent epochs began, and which disks it has seen. The default is the state of a member that has stored none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct EnsembleState {
-    pub(crate) voters: Vec<Voters>,
+    pub(crate) voters: InForce,
     pub(crate) provisional: Option<SortedSet<NodeId>>,
     pub(crate) conflicts: SortedSet<NodeId>,
     pub(crate) starts: Vec<EpochStart>,
+    pub(crate) generations: Generations,
 }
 
 impl EnsembleState {
@@ -43,22 +48,34 @@ impl EnsembleState {
         let mut state = EnsembleState::default();
         for line in text.lines() {
             match line.split_once('=')? {
-                ("voters", list) => state.voters.push(Voters::parse(list)?),
+                ("voters", list) => state.voters.lists.push(Voters::parse(list)?),
+                ("version", zxid) => state.voters.version = parse_hex(zxid)?,
                 ("provisional", ids) => state.provisional = Some(parse_ids(ids)?),
                 ("conflicts", ids) => state.conflicts = parse_ids(ids)?,
                 ("start", start) => state.starts.push(parse_start(start)?),
+                ("generation", own) => state.generations.own = Some(parse_generation(own)?),
+                ("seen", seen) => state.generations.seen.extend([parse_generation(seen)?]),
                 _ => {}
             }
         }
         Some(state)
+    }
+
+    /// The members that vote in a list in force; empty if the member has never served.
+    #[must_use]
+    pub fn voters(&self) -> SortedSet<NodeId> {
+        self.voters.lists.iter().flat_map(Voters::ids).collect()
     }
 }
 
 impl fmt::Display for EnsembleState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let ids = |ids: &SortedSet<NodeId>| join(ids.iter().map(|id| id.0));
-        for list in &self.voters {
+        for list in &self.voters.lists {
             writeln!(f, "voters={list}")?;
+        }
+        if self.voters.version != 0 {
+            writeln!(f, "version={:x}", self.voters.version)?;
         }
         if let Some(joined) = &self.provisional {
             writeln!(f, "provisional={}", ids(joined))?;
@@ -68,6 +85,12 @@ impl fmt::Display for EnsembleState {
         }
         for EpochStart { epoch, after } in &self.starts {
             writeln!(f, "start={epoch:x},{:x}", after.0)?;
+        }
+        if let Some((member, generation)) = self.generations.own {
+            writeln!(f, "generation={},{generation}", member.0)?;
+        }
+        for (member, generation) in &self.generations.seen {
+            writeln!(f, "seen={},{generation}", member.0)?;
         }
         Ok(())
     }
@@ -137,7 +160,9 @@ impl Core {
     /// Appends this member's report to a message, if the host keeps the state.
     pub(crate) fn put_report(&self, message: &mut Vec<u8>) {
         if self.keeps_state() {
-            let (state, epoch, entries) = (self.state(), self.current_epoch, self.has_entries());
+            let (mut state, epoch, entries) =
+                (self.state(), self.current_epoch, self.has_entries());
+            state.generations.own = self.disks.durable;
             suffix::put(message, MARKER, &format!("{state}epoch={epoch}\nentries={entries}"));
         }
     }
@@ -149,10 +174,11 @@ impl Core {
 
     fn state(&self) -> EnsembleState {
         EnsembleState {
-            voters: self.ensemble.in_force().to_vec(),
+            voters: self.ensemble.in_force().clone(),
             provisional: self.founding.provisional.clone(),
             conflicts: self.founding.conflicts.clone(),
             starts: self.dropped.starts.clone(),
+            generations: self.disks.stored.clone(),
         }
     }
 }
@@ -167,9 +193,17 @@ fn parse_ids(text: &str) -> Option<SortedSet<NodeId>> {
 }
 
 fn parse_start(text: &str) -> Option<EpochStart> {
-    let number = |text| u64::from_str_radix(text, 16).ok().map(u64::cast_signed);
     let (epoch, after) = text.split_once(',')?;
-    Some(EpochStart { epoch: number(epoch)?, after: Zxid(number(after)?) })
+    Some(EpochStart { epoch: parse_hex(epoch)?, after: Zxid(parse_hex(after)?) })
+}
+
+fn parse_generation(text: &str) -> Option<(NodeId, u64)> {
+    let (member, generation) = text.split_once(',')?;
+    Some((NodeId(member.parse().ok()?), generation.parse().ok()?))
+}
+
+fn parse_hex(text: &str) -> Option<i64> {
+    u64::from_str_radix(text, 16).ok().map(u64::cast_signed)
 }
 
 const MARKER: [u8; 4] = *b"\xf5QES";
@@ -180,8 +214,8 @@ mod tests {
 
     #[test]
     fn a_state_is_read_back_and_a_damaged_one_is_refused() {
-        let text = "voters=1,2,3\nvoters=1,2 group.1=1:2 weight.1=3 weight.2=1\nprovisional=2,3\n\
-                    conflicts=1\nstart=a,30000002a\n";
+        let text = "voters=1,2,3\nvoters=1,2 group.1=1:2 weight.1=3 weight.2=1\nversion=a00000000\n\
+                    provisional=2,3\nconflicts=1\nstart=a,30000002a\ngeneration=1,7\nseen=2,5\n";
         let state = EnsembleState::parse(&format!("{text}later=1\n")).expect("a good text");
         assert_eq!(state.to_string(), text);
         for bad in ["voters", "voters=", "voters=1,x", "voters=1,2 group.1=1", "provisional=-"] {

@@ -11,6 +11,7 @@ mod discovery;
 mod dropped;
 mod election;
 mod founding;
+mod generations;
 #[expect(clippy::wildcard_enum_match_arm, reason = "it looks at a few of many events")]
 mod harness;
 mod identity;

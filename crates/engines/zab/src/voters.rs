@@ -1,4 +1,4 @@
-//! Changing the voters by editing the configuration files, without `reconfigEnabled`.
+//! Which voters count when a configuration file has been edited, or an outdated one is back.
 //!
 //! A list of voters counts once a quorum of the previous list has accepted it, never because one
 //! file says so. Members therefore store the lists *in force* along with each epoch:
@@ -15,10 +15,13 @@
 //! A member that its own file marks as an observer votes for as long as a list in force names it.
 //! If it has the best history, it is elected, synchronizes the others, and then hands over.
 //!
+//! A reconfiguration replaces the lists when it takes effect. Versions order the two kinds of
+//! change, so it does not matter when `reconfigEnabled` was on.
+//!
 //! Source: joint consensus, in Ongaro and Ousterhout, "In search of an understandable consensus
 //! algorithm", USENIX ATC 2014. Deviation: in ZooKeeper, each member's own file counts at once.
 
-use crate::core::{Core, tell};
+use crate::core::{Core, epoch_start, tell};
 use crate::ensemble::{node, sid};
 use crate::state::join;
 use base::NodeId;
@@ -71,26 +74,63 @@ impl fmt::Display for Voters {
     }
 }
 
+/// The voter lists in force. If there are none, only the configurations count.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct InForce {
+    pub(crate) lists: Vec<Voters>,
+    /// The zxid at which the lists took effect. A configuration with a later version replaces them.
+    pub(crate) version: i64,
+}
+
+impl InForce {
+    /// Whether these lists have taken effect after this configuration, and have other voters.
+    pub(crate) fn has_replaced(&self, membership: &Membership) -> bool {
+        let is_listed = || Voters::of(membership).is_some_and(|list| self.lists.contains(&list));
+        !self.lists.is_empty() && membership.version() <= self.version && !is_listed()
+    }
+}
+
 impl Core {
-    /// Stores the lists in force. With dynamic reconfiguration there are none, because the log
-    /// determines the voters.
-    pub(crate) fn take_voters(&mut self, lists: Vec<Voters>, out: &mut Vec<Output>) {
-        let applies = self.keeps_state() && !self.reconfig;
-        self.ensemble.set_in_force(if applies { lists } else { Vec::new() });
-        self.store_state(out);
+    /// Stores the lists in force.
+    pub(crate) fn take_voters(&mut self, in_force: InForce, out: &mut Vec<Output>) {
+        if self.keeps_state() {
+            self.ensemble.set_in_force(in_force);
+            self.store_state(out);
+        }
+    }
+
+    /// What is in force once the leader of `epoch` is established with this configuration.
+    pub(crate) fn in_force_by(&self, membership: &Membership, epoch: i64) -> InForce {
+        let version = Some(membership.version()).filter(|version| self.reconfig && *version > 0);
+        let lists = Voters::of(membership).into_iter().collect();
+        InForce { lists, version: version.unwrap_or(epoch_start(epoch).0) }
+    }
+
+    /// Replaces the lists in force if the committed configuration is later. Call it whenever that
+    /// configuration has changed.
+    pub(crate) fn align_voters(&mut self, out: &mut Vec<Output>) {
+        let (committed, mut in_force) =
+            (&self.ensemble.committed, self.ensemble.in_force().clone());
+        if committed.version() > in_force.version {
+            let lists = Voters::of(committed).into_iter().collect();
+            in_force = InForce { lists, version: committed.version() };
+        }
+        self.take_voters(in_force, out);
     }
 
     /// Adds the list in this leader's file to the lists in force.
     pub(crate) fn propose_voters(&mut self, out: &mut Vec<Output>) {
-        let mut lists = self.ensemble.in_force().to_vec();
-        let own = Voters::of(&self.ensemble.committed).filter(|own| !lists.contains(own));
-        lists.extend(own);
-        self.take_voters(lists, out);
+        let (committed, mut in_force) =
+            (&self.ensemble.committed, self.ensemble.in_force().clone());
+        let own = Voters::of(committed).filter(|own| !in_force.lists.contains(own));
+        in_force.lists.extend(own);
+        in_force.version = in_force.version.max(committed.version());
+        self.take_voters(in_force, out);
     }
 
     /// Makes the list in this established leader's file the only one in force.
     pub(crate) fn commit_voters(&mut self, out: &mut Vec<Output>) {
-        self.take_voters(Voters::of(&self.ensemble.committed).into_iter().collect(), out);
+        self.take_voters(self.in_force_by(&self.ensemble.committed, self.current_epoch), out);
     }
 
     /// Logs that the list in this member's file is not the only one in force, if that is so.

@@ -131,12 +131,17 @@ pub(crate) fn changed(ensemble: &mut Ensemble, text: &str) -> Option<Address> {
     let me = ensemble.me.0.cast_signed();
     let before = std::mem::replace(&mut ensemble.committed, membership);
     let now = ensemble.committed.server(me);
+    let was_member = before.version() > 0;
     let before = before.server(me)?;
     let Some(now) = now else {
-        tracing::warn!(
-            "this server was removed from the ensemble: it keeps running without a vote until it \
-             is stopped, and cannot be restarted as it is"
-        );
+        if was_member {
+            tracing::warn!(
+                "this server was removed from the ensemble: it keeps running without a vote until \
+                 it is stopped, and cannot be restarted as it is"
+            );
+        } else {
+            tracing::warn!("this server is not a member: it has no vote until `reconfig` adds it");
+        }
         return None;
     };
     if before.addresses() != now.addresses() {

@@ -35,6 +35,19 @@ pub enum EngineError {
         /// The name of the engine that the data belongs to.
         found: &'static str,
     },
+    /// A standalone server would continue a history that other voters continue too.
+    #[error(
+        "{}: this data belongs to an ensemble of the voters {voters}, but the configuration is for \
+         a standalone server. Restore the server lines; to shrink the ensemble, see \"Scale\" in \
+         docs/operating/ensembles.md. If this directory is only a copy, remove that file",
+        file.display()
+    )]
+    EnsembleData {
+        /// The file that lists the voters.
+        file: PathBuf,
+        /// Their ids.
+        voters: String,
+    },
     /// `quorate recover` was interrupted.
     #[error("{}: `quorate recover` was interrupted: run it again", .0.display())]
     Recovering(PathBuf),
@@ -93,7 +106,7 @@ pub(crate) fn take_dirs(
 }
 
 /// Refuses to start if the active data belongs to another engine. A standalone server uses the
-/// default engine's data.
+/// default engine's data, unless that belongs to an ensemble with other voters.
 pub(crate) fn check_data<D: Disk>(disk: &D, settings: &Settings) -> Result<(), EngineError> {
     let dirs = all_dirs(settings);
     if let Some(copy) = dirs.interrupted_recovery(disk).map_err(MigrateError::from)? {
@@ -104,8 +117,20 @@ pub(crate) fn check_data<D: Disk>(disk: &D, settings: &Settings) -> Result<(), E
             let dir = dirs.of(found).snapshots();
             Err(EngineError::OtherData { dir, found: found.name() })
         }
+        Some(_) if settings.config.ensemble.is_none() => check_no_other_voters(disk, settings),
         Some(_) | None => Ok(()),
     }
+}
+
+fn check_no_other_voters<D: Disk>(disk: &D, settings: &Settings) -> Result<(), EngineError> {
+    let file = settings.dirs().snapshots().join(::zab::ENSEMBLE_STATE);
+    let text = storage::read_text(disk, &file).map_err(MigrateError::from)?;
+    let state = text.and_then(|text| ::zab::EnsembleState::parse(&text)).unwrap_or_default();
+    let voters: Vec<String> = state.voters().iter().map(|voter| voter.0.to_string()).collect();
+    if voters.len() > 1 {
+        return Err(EngineError::EnsembleData { file, voters: voters.join(",") });
+    }
+    Ok(())
 }
 
 /// The configuration of the engine.

@@ -7,6 +7,8 @@
 //! surviving history then wins. An abstaining member still follows a leader that the others have
 //! elected, and votes as usual after it has synchronized.
 //!
+//! A member with an outdated disk (`generations`) abstains in the same way.
+//!
 //! Deviation: ZooKeeper counts the vote.
 
 use super::vote::{ReceivedVote, Vote};
@@ -25,11 +27,11 @@ pub(super) struct EmptyVoter {
 impl EmptyVoter {
     /// Records a voter's vote. Returns whether it is the first evidence of an existing history.
     pub(super) fn note(&mut self, core: &Core, from: NodeId, heard: &ReceivedVote) -> bool {
-        if !core.guards_empty_vote || core.is_lost || core.standing() != (0, Zxid::ZERO) {
-            return false;
-        }
         if heard.is_looking() {
             self.present.insert(from, (heard.vote != Vote::NONE).then_some(heard.round));
+        }
+        if !core.guards_empty_vote || core.is_lost || core.standing() != (0, Zxid::ZERO) {
+            return false;
         }
         // A vote for an epoch without entries does not prove that a history exists if this member
         // has already promised an epoch. The vote's epoch may be the same one that this member was
@@ -52,7 +54,8 @@ impl EmptyVoter {
         let is_counted = |round: &Option<i64>| round.is_none_or(|round| round == core.round);
         let is_present =
             |voter: &NodeId| *voter == core.me || self.present.get(voter).is_some_and(is_counted);
-        self.has_seen_history && !core.ensemble.voters().iter().all(is_present)
+        (self.has_seen_history || core.has_outdated_disk())
+            && !core.ensemble.voters().iter().all(is_present)
     }
 }
 

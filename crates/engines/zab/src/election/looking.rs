@@ -275,7 +275,7 @@ impl Looking {
         self.empty.keep_votes(|voter| self.received.contains_key(voter));
         let votes = self.received.values().map(|heard| heard.vote);
         let better = |best: Vote, vote: Vote| if vote.beats(&best, core) { vote } else { best };
-        self.proposal = votes.fold(Vote::NONE, better);
+        self.proposal = votes.fold(Vote::own(core), better);
         self.changed(core, mesh, out);
     }
 

@@ -45,7 +45,7 @@ impl Vote {
             core.ensemble.committed.is_voter(sid(vote.leader))
                 && core.other_files.all_list(vote.leader)
         };
-        let is_in_force = core.ensemble.in_force().iter().any(|list| list.contains(self.leader));
+        let is_in_force = core.ensemble.in_force().lists.iter().any(|it| it.contains(self.leader));
         let rank = |vote: &Vote| (vote.epoch, vote.zxid, is_listed(vote), sid(vote.leader));
         core.ensemble.may_lead(self.leader)
             && (is_listed(self) || is_in_force)

@@ -35,7 +35,10 @@ impl Zab {
     ) -> Zab {
         let mut core = Core::recover(config, durable, safeguards);
         core.align_next(out);
-        core.store_state(out);
+        // The file may be from a reconfiguration that this member missed, or ran as ZooKeeper.
+        if !core.ensemble.in_force().lists.is_empty() {
+            core.align_voters(out);
+        }
         core.explain_founding(out);
         core.explain_voters(out);
         let mut mesh = Mesh::default();
@@ -44,7 +47,10 @@ impl Zab {
         let looking = Looking::begin(&mut core, &mut mesh, now, out);
         let looking = Role::Looking(Box::new(looking));
         let mut zab = Zab { core, mesh, role: looking, looking: SortedMap::new() };
-        zab.look_again(now, out);
+        // An empty member must not found an ensemble before the host has set the rule for that.
+        if zab.core.standing() != EMPTY {
+            zab.look_again(now, out);
+        }
         zab
     }
 

@@ -22,6 +22,11 @@ impl Zab {
             if let Err(reason) = self.check_sender(&message, now, out) {
                 return self.refuse_foreign_member(link, message.from, reason, now, out);
             }
+            if let Some(state) = message.report.as_ref().and_then(|report| report.state.as_ref())
+                && self.core.compare_generations(message.from, &state.generations, out)
+            {
+                self.start_over("this member's disk is outdated".to_owned(), now, out);
+            }
             self.core.note_settings(message.from, &message.settings, out);
             if let Some(text) = &message.configuration {
                 self.adopt(text, now, out);
@@ -118,6 +123,19 @@ impl Zab {
         }
     }
 
+    /// Sends a notification to the other voters, so that they store this member's generation. A
+    /// member without a leader does that with its next vote.
+    pub(super) fn announce_generation(&mut self, out: &mut Vec<Output>) {
+        let (state, vote, round) = self.vote();
+        if state == ServerState::Looking {
+            return;
+        }
+        let (me, message) = (self.core.me, notification(&self.core, &vote, round, state));
+        for voter in self.core.ensemble.voters().into_iter().filter(|voter| *voter != me) {
+            self.mesh.send(&mut self.core, voter, message.clone(), out);
+        }
+    }
+
     /// The state, vote and round that this member reports to others.
     fn vote(&self) -> (ServerState, Vote, i64) {
         let core = &self.core;
@@ -135,7 +153,7 @@ impl Zab {
 
     /// During an election, adopts a later configuration that another member reports as committed.
     /// Deviation: this member ignores a configuration that is older than the one in its service's
-    /// state. Otherwise a removed member that starts with configuration version 0 could adopt an
+    /// state, or than the voters in force. Otherwise a removed member that starts with configuration version 0 could adopt an
     /// outdated configuration from a member that missed the reconfiguration. These two members
     /// could then elect a leader under the outdated configuration.
     fn adopt(&mut self, text: &str, now: Time, out: &mut Vec<Output>) {
@@ -143,7 +161,8 @@ impl Zab {
             return;
         }
         let Some(membership) = self.core.parse_configuration(text) else { return };
-        if membership.version() < self.core.shown_configuration {
+        let is_replaced = self.core.ensemble.in_force().has_replaced(&membership);
+        if is_replaced || membership.version() < self.core.shown_configuration {
             return;
         }
         let changed = !self.core.ensemble.committed.has_same_members(&membership);

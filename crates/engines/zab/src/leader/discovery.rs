@@ -247,11 +247,13 @@ impl Leading {
         }
     }
 
-    /// Assigns the configuration its first version, in the first epoch with reconfiguration
-    /// enabled.
+    /// Assigns the configuration a version in the first epoch with reconfiguration enabled, and
+    /// after an edit of its voters. The learners adopt it only if it is later than theirs.
     fn propose_configuration(&self, core: &mut Core, out: &mut Vec<Output>) {
-        if core.reconfig && core.ensemble.last_seen().version() == 0 {
-            let first = core.ensemble.committed.clone().with_version(self.start().0);
+        let ensemble = &core.ensemble;
+        let is_edited = ensemble.next().is_none() && !ensemble.earlier().is_empty();
+        if core.reconfig && (is_edited || ensemble.last_seen().version() == 0) {
+            let first = ensemble.committed.clone().with_version(self.start().0);
             core.see(first, out);
         }
     }

@@ -49,7 +49,7 @@ impl Leading {
         self.tick_at = now + core.limits.tick / 2;
         self.ticks += 1;
         self.confirm_identity(core, out);
-        core.store_epoch_starts(out);
+        core.store_deferred(out);
         if self.phase >= Phase::Synchronization(base::Lsn::ZERO) {
             self.ping(core, out);
         }

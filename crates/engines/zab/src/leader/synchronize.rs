@@ -142,15 +142,13 @@ impl Leading {
         core.history.commit(core.history.last(), out);
         core.history.begin_epoch(self.start());
         core.elected.epoch = self.epoch;
-        if let Some(next) = core.ensemble.next().cloned().filter(|_| core.reconfig) {
-            let designated = core.designated_by(&next, &self.candidates(core));
-            self.successor = Some(designated).filter(|leader| *leader != core.me);
+        let next = core.ensemble.next().cloned().filter(|_| core.reconfig);
+        // The next configuration, or this leader's own file, may not list it as a voter.
+        let voters = next.as_ref().unwrap_or(&core.ensemble.committed);
+        let designated = core.designated_by(voters, &self.candidates(core));
+        self.successor = (designated != core.me).then_some(designated);
+        if let Some(next) = next {
             core.activate(next, out);
-        }
-        if !core.ensemble.earlier().is_empty() {
-            // This leader's own file may mark it as an observer.
-            let designated = core.designated_by(&core.ensemble.committed, &self.candidates(core));
-            self.successor = (designated != core.me).then_some(designated);
         }
         core.commit_voters(out);
         core.note_epoch_start(self.epoch);

@@ -45,7 +45,7 @@ impl Learning {
                 if let Some(report) = Report::of_packet(packet.data) {
                     core.take_founding(report.state.as_ref(), out);
                 }
-                core.store_epoch_starts(out);
+                core.store_deferred(out);
                 self.pings.push_back(packet.zxid);
                 out.push(Output::HeartbeatDue { link: self.link });
                 Ok(())

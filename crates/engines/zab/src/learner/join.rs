@@ -8,7 +8,6 @@ use crate::core::{Core, EPOCH_MAX, NOT_INITIALISED, epoch_start, tell};
 use crate::founding::another_history;
 use crate::leader::handshake::identity_of;
 use crate::state::Report;
-use crate::voters::Voters;
 use base::{Lsn, Time, Zxid};
 use broadcast::{Item, LinkId, Output, View};
 use bytes::Bytes;
@@ -84,6 +83,12 @@ impl Learning {
     /// Joins or leaves a provisional ensemble. This must be durable before any of the leader's
     /// history is. Otherwise, after a crash, that history would seem to be of another ensemble.
     fn join_founding(&self, core: &mut Core, out: &mut Vec<Output>) {
+        // A member with a history but without voters could lead under any file.
+        if let Some(state) = &self.state
+            && core.ensemble.in_force().lists.is_empty()
+        {
+            core.take_voters(state.voters.clone(), out);
+        }
         let was_provisional = core.founding.provisional.is_some();
         core.take_founding(self.state.as_ref(), out);
         if was_provisional || (core.keeps_state() && !core.has_entries()) {
@@ -324,7 +329,7 @@ impl Learning {
             core.take_voters(state.voters.clone(), out);
         } else if self.master == self.leader {
             let text = String::from_utf8_lossy(packet.data.unwrap_or_default());
-            self.voters = core.parse_configuration(&text).as_ref().and_then(Voters::of);
+            self.voters = core.parse_configuration(&text).map(|it| core.in_force_by(&it, epoch));
         }
         while let Some((at, item)) = self.queue.pop_decided() {
             core.append(at, item, None, out);
@@ -356,10 +361,17 @@ impl Learning {
     fn take_state(&mut self, core: &mut Core, report: Option<Report>, out: &mut Vec<Output>) {
         let state = report.and_then(|report| report.state);
         core.take_founding(state.as_ref(), out);
-        let named = self.voters.take().into_iter().collect();
+        // NEWLEADER may have named a configuration that is only proposed.
+        let decided = self.decided(core).0;
+        let named = self.voters.take().filter(|named| named.version <= decided).unwrap_or_default();
         let (voters, starts) = state.map_or((named, Vec::new()), |it| (it.voters, it.starts));
         core.take_voters(voters, out);
         core.take_epoch_starts(starts);
+    }
+
+    /// The end of the history that UPTODATE shows to be committed.
+    fn decided(&self, core: &Core) -> Zxid {
+        core.history.last().max(epoch_start(self.epoch))
     }
 
     /// Handles UPTODATE: the leader is established, so its whole history is committed.
@@ -374,7 +386,7 @@ impl Learning {
         core.elected.epoch = self.epoch;
         // A configuration that the leader has only proposed takes effect when it is committed.
         // Deviation: ZooKeeper activates it immediately, and reports it to others as committed.
-        let decided = core.history.last().max(epoch_start(self.epoch));
+        let decided = self.decided(core);
         // NEWLEADER carries only the latest configuration. If that configuration is uncommitted,
         // the committed one has to be taken from the history.
         if let Some(membership) = core.latest_decided(self.configuration.take(), decided) {

@@ -242,6 +242,19 @@ impl Cluster {
         self.disks.insert(id, Disk::default());
     }
 
+    /// A copy of what is durable on a member's disk.
+    pub(super) fn copy_disk(&self, id: u64) -> Disk {
+        let mut copy = self.disks[&id].clone();
+        copy.lose_written();
+        copy
+    }
+
+    /// Gives a stopped member this disk.
+    pub(super) fn restore_disk(&mut self, id: u64, disk: Disk) {
+        assert!(!self.members.contains_key(&id), "member {id} runs");
+        self.disks.insert(id, disk);
+    }
+
     /// The disk fails: nothing more becomes durable.
     pub(super) fn fail_disk(&mut self, id: u64) {
         self.transcript.note(self.now, &format!("the disk of {id} fails"));

@@ -2,7 +2,7 @@
 //! has accepted it.
 
 use super::harness::{Cluster, Harness, ensemble_text};
-use super::{ORDERS, ms, serving, settle_with_one_leader};
+use super::{ORDERS, guarded, ms, serving, settle_with_one_leader};
 use wire::quorum::PeerState;
 
 const WAITING: &str = "the server lines are not in effect yet";
@@ -155,7 +155,7 @@ fn a_crash_during_the_change_never_gives_two_leaders() {
 
 #[test]
 fn the_voters_of_a_zookeeper_leader_are_remembered() {
-    let mut cluster = super::guarded(3);
+    let mut cluster = guarded(3);
     cluster.restart(1);
     cluster.setup.guarded = false;
     assert_eq!(cluster.start_and_elect(&[2, 3]), 3);
@@ -165,13 +165,107 @@ fn the_voters_of_a_zookeeper_leader_are_remembered() {
     assert!(cluster.follows(1, Some(3)));
 }
 
-#[test]
-fn dynamic_reconfiguration_replaces_the_remembered_voters() {
-    let mut cluster = serving(3);
-    cluster.setup.reconfig = true;
-    for id in 1..=3 {
+/// Restarts a member with a file without a version, in place of its dynamic file.
+fn replace_file(cluster: &mut Cluster, id: u64, voters: u64) {
+    if cluster.runs(id) {
         cluster.crash(id);
-        cluster.start_and_elect(&[id]);
     }
-    assert!((1..=3).all(|id| cluster.nodes()[&id].engine.core.ensemble.in_force().is_empty()));
+    cluster.restart_with_file(id, &ensemble_text(voters, 0), 0);
+}
+
+/// Members that have "a", and have grown from `from` to `to` voters by reconfigurations.
+fn reconfigured(from: u64, to: u64) -> Cluster {
+    let mut cluster = guarded(from);
+    cluster.setup.reconfig = true;
+    cluster.start_all();
+    let leader = cluster.elect();
+    cluster.propose(leader, &["a"]);
+    for id in from + 1..=to {
+        cluster.join(id, &(1..id).collect::<Vec<_>>());
+        cluster.reconfigure(leader, &ensemble_text(id, 0));
+        cluster.run(ms(1_000));
+    }
+    cluster
+}
+
+#[test]
+fn a_file_from_before_a_reconfiguration_gives_no_second_leader() {
+    for (from, to, reconfig) in [(1, 3, true), (1, 3, false), (3, 5, true), (3, 5, false)] {
+        let mut cluster = reconfigured(from, to);
+        let (stale, rest): (Vec<u64>, Vec<u64>) = (1..=to).partition(|id| *id <= from / 2 + 1);
+        stale.iter().for_each(|id| cluster.crash(*id));
+        let leader = cluster.elect();
+        cluster.propose(leader, &["b"]);
+        let written = cluster.state(leader);
+        rest.iter().for_each(|id| cluster.crash(*id));
+        cluster.setup.reconfig = reconfig;
+        stale.iter().for_each(|id| replace_file(&mut cluster, *id, from));
+        cluster.settle();
+        assert_eq!(cluster.serving(), []);
+        assert!(cluster.count(1, WAITING) > 1);
+        stale.iter().for_each(|id| replace_file(&mut cluster, *id, to));
+        cluster.start_and_elect(&rest);
+        (1..=to).for_each(|id| assert_eq!(cluster.state(id), written));
+    }
+}
+
+#[test]
+fn with_reconfig_an_edit_counts_once_the_earlier_voters_have_accepted_it() {
+    let mut cluster = reconfigured(2, 3);
+    (1..=3).for_each(|id| cluster.crash(id));
+    cluster.restart_with_file(1, &ensemble_text(1, 2), 0);
+    cluster.settle();
+    assert_eq!(cluster.serving(), []);
+    cluster.restart_with_file(2, &ensemble_text(1, 2), 0);
+    cluster.settle();
+    cluster.crash(2);
+    cluster.settle();
+    assert_eq!(cluster.serving(), [1]);
+}
+
+/// The dynamic files of members 1 and 2 date from before the ensemble grew by edited files.
+#[test]
+fn switching_reconfig_on_again_does_not_revive_an_old_dynamic_file() {
+    let mut cluster = reconfigured(1, 2);
+    let old = format!("{}version={:x}", ensemble_text(2, 0), cluster.version(1));
+    cluster.setup.reconfig = false;
+    [3, 4, 5, 1, 2].into_iter().for_each(|id| replace_file(&mut cluster, id, 5));
+    cluster.settle();
+    (1..=5).for_each(|id| cluster.crash(id));
+    cluster.setup.reconfig = true;
+    [1, 2].into_iter().for_each(|id| cluster.restart_with_file(id, &old, 0));
+    cluster.settle();
+    assert_eq!(cluster.serving(), []);
+    (3..=5).for_each(|id| replace_file(&mut cluster, id, 5));
+    settle_with_one_leader(&mut cluster);
+    assert_eq!(cluster.serving(), [1, 2, 3, 4, 5]);
+    [1, 2].into_iter().for_each(|id| cluster.crash(id));
+    cluster.elect();
+}
+
+/// ZooKeeper and earlier releases do not update the stored voters.
+#[test]
+fn a_reconfiguration_during_a_rollback_replaces_the_stored_voters() {
+    let mut cluster = reconfigured(2, 3);
+    cluster.setup.keeps_state = false;
+    (1..=3).for_each(|id| cluster.crash(id));
+    let leader = cluster.start_and_elect(&[1, 2, 3]);
+    cluster.reconfigure(leader, &ensemble_text(1, 2));
+    cluster.settle();
+    (1..=3).for_each(|id| cluster.crash(id));
+    cluster.setup.keeps_state = true;
+    assert_eq!(cluster.start_and_elect(&[1]), 1);
+}
+
+#[test]
+fn a_server_that_waits_to_be_added_keeps_its_file() {
+    let mut cluster = reconfigured(2, 3);
+    cluster.join(4, &[1, 2, 3]);
+    assert_eq!((cluster.version(4), cluster.status(4).serving), (0, true));
+    cluster.crash(4);
+    cluster.join(4, &[1, 2, 3]);
+    cluster.reconfigure(2, &ensemble_text(4, 0));
+    cluster.run(ms(100));
+    assert_eq!(cluster.version(4), cluster.version(2));
+    assert_eq!(cluster.count(4, "stopped following"), 0);
 }

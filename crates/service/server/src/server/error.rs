@@ -63,7 +63,7 @@ pub enum StartError {
     #[error("Kerberos: {0}")]
     Kerberos(String),
     /// The operating system cannot provide threads or randomness.
-    #[error("cannot get a system resource that the server needs: {0}")]
+    #[error("cannot get a system resource that the server needs, such as memory for a thread: {0}")]
     System(io::Error),
 }
 
@@ -91,6 +91,7 @@ impl StartError {
             | StartError::Recover(RecoverError::Members(_)) => 2,
             StartError::Engine(
                 EngineError::OtherData { .. }
+                | EngineError::EnsembleData { .. }
                 | EngineError::Recovering(_)
                 | EngineError::Data(MigrateError::TwoData { .. }),
             )

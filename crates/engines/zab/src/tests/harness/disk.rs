@@ -9,8 +9,8 @@ use sim_kit::disk::WriteBuffer;
 use sorted::SortedMap;
 use wire::quorum::{CONFIGURATION, Membership, NEXT_CONFIGURATION};
 
-#[derive(Default)]
-pub(super) struct Disk {
+#[derive(Clone, Default)]
+pub(in crate::tests) struct Disk {
     pub(super) held: bool,
     written: WriteBuffer<Written>,
     /// The durable history.
@@ -29,6 +29,7 @@ pub(super) struct Disk {
     pub(super) lost: bool,
 }
 
+#[derive(Clone)]
 enum Written {
     Record(Record),
     State { state: Vec<(Zxid, Item)>, link: LinkId, at: Zxid, rest: Item },
@@ -184,6 +185,6 @@ impl Disk {
     }
 
     pub(super) fn forget_configurations(&mut self) {
-        self.texts.clear();
+        self.texts.retain(|name, _| *name == ENSEMBLE_STATE);
     }
 }

@@ -1,0 +1,111 @@
+//! Detects a member that starts on an earlier disk: a restored copy, a volume that it has replaced
+//! since, or a copy of another member's files.
+//!
+//! Such a disk lacks acknowledgements, so its vote could elect a lagging member. A member therefore
+//! increments the *generation* of its disk once it serves after a start, and announces the new
+//! value to the voters, which store it. Every notification carries the values that its sender has
+//! stored. A member that learns of a later generation than its disk has abstains like an empty
+//! member (`election::empty`).
+//!
+//! Deviation: ZooKeeper counts the vote of any disk.
+
+use crate::core::{Core, tell};
+use crate::founding::EMPTY;
+use base::{Lsn, NodeId};
+use broadcast::Output;
+use sorted::SortedMap;
+use trace::{Ensemble as Event, Notice};
+
+/// The generations that a member stores.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
+pub(crate) struct Generations {
+    /// The member that has written this disk, and the disk's generation.
+    pub(crate) own: Option<(NodeId, u64)>,
+    /// The latest generation that each other member has announced.
+    pub(crate) seen: SortedMap<NodeId, u64>,
+}
+
+/// What a running member knows about its disk and those of its peers.
+#[derive(Clone, Debug, Hash)]
+pub(crate) struct Disks {
+    pub(crate) stored: Generations,
+    /// This disk's generation as far as it is durable. Only this value may be announced, or a crash
+    /// would make the disk look outdated.
+    pub(crate) durable: Option<(NodeId, u64)>,
+    /// The record of the last increment; `None` if there was none since the start.
+    incremented: Option<Lsn>,
+    /// The latest generation of this member that a peer has reported.
+    reported: u64,
+}
+
+impl Disks {
+    pub(crate) fn new(me: NodeId, mut stored: Generations) -> Disks {
+        stored.own.take_if(|(owner, _)| *owner != me);
+        stored.seen.remove(&me);
+        Disks { durable: stored.own, stored, incremented: None, reported: 0 }
+    }
+
+    fn generation(&self) -> u64 {
+        self.stored.own.map_or(0, |(_, generation)| generation)
+    }
+}
+
+impl Core {
+    /// Whether this member has started on an earlier disk, and has not caught up yet.
+    pub(crate) fn has_outdated_disk(&self) -> bool {
+        let is_behind = self.disks.reported > self.disks.generation();
+        is_behind && self.guards_empty_vote && !self.has_served && self.standing() != EMPTY
+    }
+
+    /// Compares a peer's generations with this member's. Returns whether that reveals an outdated
+    /// disk on this member.
+    pub(crate) fn compare_generations(
+        &mut self,
+        from: NodeId,
+        theirs: &Generations,
+        out: &mut Vec<Output>,
+    ) -> bool {
+        let was_outdated = self.has_outdated_disk();
+        let (ensemble, disks) = (&self.ensemble, &mut self.disks);
+        disks.reported = disks.reported.max(theirs.seen.get(&self.me).copied().unwrap_or(0));
+        let is_member = |node: NodeId| ensemble.hosts(node).is_some() || ensemble.is_voter(node);
+        let is_later = |(_, new): &(NodeId, u64)| disks.stored.seen.get(&from) < Some(new);
+        if let Some((_, generation)) = theirs.own.filter(is_later).filter(|_| is_member(from)) {
+            disks.stored.seen.retain(|node, _| is_member(*node));
+            disks.stored.seen.insert(from, generation);
+            self.store_state(out);
+        }
+        let is_revealed = self.has_outdated_disk() && !was_outdated;
+        if is_revealed {
+            tell(Event::Notice(Notice::VoteSuspended { reason: REASON }), out);
+        }
+        is_revealed
+    }
+
+    /// Persists what can wait for the first ping of an epoch, so that the write does not delay a
+    /// failover: the starts of epochs, and the next generation.
+    pub(crate) fn store_deferred(&mut self, out: &mut Vec<Output>) {
+        let (generation, reported) = (self.disks.generation(), self.disks.reported);
+        let is_due = self.disks.incremented.is_none() || reported > generation;
+        if is_due && self.has_served && self.keeps_state() {
+            self.disks.stored.own = Some((self.me, generation.max(reported).saturating_add(1)));
+            self.store_state(out);
+            self.disks.incremented = Some(self.history.lsn());
+        }
+        self.store_epoch_starts(out);
+    }
+
+    /// Whether a new generation has become durable since the last call, and must be announced.
+    pub(crate) fn has_new_generation(&mut self) -> bool {
+        let disks = &mut self.disks;
+        let is_new = disks.durable != disks.stored.own
+            && disks.incremented.is_some_and(|lsn| self.history.is_durable(lsn));
+        if is_new {
+            disks.durable = disks.stored.own;
+        }
+        is_new
+    }
+}
+
+const REASON: &str = "this member's files are a copy, or it has used another disk since; it still \
+                      votes if all voters are up";

@@ -1,0 +1,100 @@
+//! Members that start on an earlier disk.
+
+use super::harness::{Cluster, Harness};
+use super::{ORDERS, ms, serving};
+
+const SUSPENDED: &str = "this member does not vote";
+
+/// Three members that have "a", and have announced their first generations.
+fn announced() -> Cluster {
+    let mut cluster = serving(3);
+    cluster.run(ms(3_000));
+    cluster
+}
+
+/// Commits "b" while `lagging` is down, and stops all members.
+fn write_without(cluster: &mut Cluster, lagging: u64) {
+    cluster.crash(lagging);
+    let leader = cluster.elect();
+    cluster.propose(leader, &["b"]);
+    (1..=3).filter(|id| *id != lagging).for_each(|id| cluster.crash(id));
+}
+
+/// `outdated` and `lagging` both lack "b", so they must wait for `complete`.
+fn assert_waits(cluster: &mut Cluster, [outdated, lagging, complete]: [u64; 3]) {
+    [outdated, lagging].into_iter().for_each(|id| cluster.restart(id));
+    cluster.settle();
+    assert_eq!((cluster.serving(), cluster.count(outdated, SUSPENDED)), (vec![], 1));
+    cluster.start_and_elect(&[complete]);
+    cluster.assert_all(&["a", "b"]);
+    // It has its vote again, also after a restart.
+    cluster.run(ms(3_000));
+    (1..=3).for_each(|id| cluster.crash(id));
+    cluster.start_and_elect(&[outdated, lagging]);
+}
+
+#[test]
+fn an_earlier_disk_does_not_elect_a_lagging_member() {
+    for is_replaced in [false, true] {
+        for order @ [outdated, lagging, _] in ORDERS {
+            let mut cluster = announced();
+            let earlier = cluster.copy_disk(outdated);
+            if is_replaced {
+                cluster.replace_disk(outdated)
+            } else {
+                cluster.crash(outdated)
+            }
+            cluster.start_and_elect(&[outdated]);
+            cluster.run(ms(3_000));
+            write_without(&mut cluster, lagging);
+            cluster.restore_disk(outdated, earlier);
+            assert_waits(&mut cluster, order);
+        }
+    }
+}
+
+#[test]
+fn a_copy_of_a_lagging_members_disk_does_not_elect_that_member() {
+    for order @ [outdated, lagging, _] in ORDERS {
+        let mut cluster = announced();
+        write_without(&mut cluster, lagging);
+        let copy = cluster.copy_disk(lagging);
+        cluster.restore_disk(outdated, copy);
+        assert_waits(&mut cluster, order);
+    }
+}
+
+#[test]
+fn copies_that_were_taken_in_turn_elect_the_latest_when_all_voters_are_up() {
+    for order in ORDERS {
+        let mut cluster = announced();
+        let copies = order.map(|id| {
+            cluster.crash(id);
+            let copy = cluster.copy_disk(id);
+            if id != order[2] {
+                let leader = cluster.start_and_elect(&[id]);
+                cluster.propose(leader, &["b"]);
+                cluster.run(ms(3_000));
+            }
+            (id, copy)
+        });
+        order[..2].iter().for_each(|id| cluster.crash(*id));
+        copies.into_iter().for_each(|(id, copy)| cluster.restore_disk(id, copy));
+        assert_eq!(cluster.start_and_elect(&order), order[2]);
+        cluster.assert_all(&["a", "b", "b"]);
+    }
+}
+
+#[test]
+fn a_generation_is_not_announced_before_it_is_durable() {
+    let mut cluster = announced();
+    cluster.crash(1);
+    cluster.start_and_elect(&[1]);
+    cluster.hold_disk(1);
+    cluster.run(ms(3_000));
+    cluster.crash(3);
+    cluster.run(ms(1_000));
+    cluster.crash(1);
+    cluster.start_and_elect(&[1]);
+    assert_eq!(cluster.count(1, SUSPENDED), 0);
+}
