@@ -70,6 +70,8 @@ pub struct Admission {
     /// `take_origin`.
     is_origin_new: bool,
     bootstrap: Bootstrap,
+    /// Whether the host may still be about to set `bootstrap`.
+    is_starting: bool,
     provisional: Provisional,
     /// How long a quorum of empty members waits for the remaining voters, in case one of those
     /// voters has data.
@@ -100,6 +102,7 @@ impl Admission {
             origin: Bytes::new(),
             is_origin_new: false,
             bootstrap: Bootstrap::Quorum,
+            is_starting: true,
             provisional: Provisional::default(),
             grace: Duration::ZERO,
             founds_at: None,
@@ -375,7 +378,13 @@ impl Admission {
         }
     }
 
-    /// Founds the ensemble, or completes its upgrade, if the connected members allow it.
+    /// Whether [`Admission::review`] may have something to do.
+    pub(crate) fn needs_review(&self) -> bool {
+        self.is_empty() || self.is_upgrading() || self.starts.has_unrecorded
+    }
+
+    /// Founds the ensemble, completes its upgrade, or records the starts of lost members, if the
+    /// connected members allow it.
     pub(crate) fn review(
         &mut self,
         peers: &Peers<'_>,
@@ -386,6 +395,7 @@ impl Admission {
         if self.may_found() {
             self.found(peers, now, effects);
         }
+        self.record_lost_starts(peers, members, effects);
         let agrees = |node| {
             let tokens = peers.get(&node).map(|peer| &peer.identity.tokens);
             node == self.me || tokens == Some(&self.identity.tokens)

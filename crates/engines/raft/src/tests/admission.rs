@@ -65,6 +65,7 @@ fn founders_share_a_random_identity_and_keep_it() {
     assert!((1..=3).all(|id| identity(&cluster, id) == Some(first) && votes(&cluster, id)));
     let mut other = prepared(&[1]).seeded(99);
     other.start(1);
+    other.elect();
     assert!(identity(&other, 1).is_some_and(|second| second != first));
 }
 

@@ -45,7 +45,7 @@ impl Admission {
     /// Sets when this member founds an ensemble if it is empty. The engine must review its
     /// admission at the next deadline.
     pub fn set_bootstrap(&mut self, bootstrap: Bootstrap, now: Time) {
-        self.bootstrap = bootstrap;
+        (self.bootstrap, self.is_starting) = (bootstrap, false);
         if self.may_found() && bootstrap == Bootstrap::All {
             self.founds_at = Some(now);
         }
@@ -57,6 +57,10 @@ impl Admission {
 
     pub(super) fn found(&mut self, peers: &Peers<'_>, now: Time, effects: &mut Effects<'_>) {
         let voters = Roles::of(&self.initial).voters;
+        if voters.len() == 1 && std::mem::take(&mut self.is_starting) {
+            self.founds_at = Some(now); // the host has not set `bootstrap` yet
+            return;
+        }
         let token = |node: NodeId| match peers.get(&node) {
             _ if node == self.me => self.disk,
             Some(peer) if peer.identity.stage == Stage::Empty && !peer.is_lost => {

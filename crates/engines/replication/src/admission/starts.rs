@@ -14,10 +14,14 @@
 //! member's last start is not detected.
 //!
 //! Members pass on the numbers that they learn. The quorum that confirms a readmission therefore
-//! knows of the member's new disk, even if it has no connection to that member.
+//! knows of the member's new disk, even if it has no connection to that member. The start of a
+//! member without a vote is recorded only once such a quorum is connected. Until then the member can
+//! have acknowledged nothing, so its earlier disk is still valid. If most members start without their
+//! volumes, the ensemble therefore resumes when the volumes are back.
 
 use super::registers::{self, SEEN, START};
-use super::{Admission, Effects};
+use super::{Admission, Effects, Peers};
+use crate::configuration::Configuration;
 use crate::identity::Stage;
 use crate::introduction::Introduction;
 use base::{NodeId, Rng};
@@ -36,6 +40,8 @@ pub(super) struct Starts {
     /// The random part of this start's number, until it is used.
     random: Option<u64>,
     pub(super) table: StartTable,
+    /// Whether a peer without a vote may have a start that is not in the table.
+    pub(super) has_unrecorded: bool,
 }
 
 impl Admission {
@@ -66,15 +72,46 @@ impl Admission {
             self.is_changed = true;
         }
         let theirs = peer.shared.iter().filter(|_| is_member).flat_map(|shared| shared.starts);
-        let others = theirs.enumerate().filter(|(place, _)| *place != slot(self.me));
-        for (place, start) in others.chain([(slot(from), peer.start)]) {
-            if start & COUNT > self.starts.table[place] & COUNT {
-                (self.starts.table[place], self.is_changed) = (start, true);
-                // Introductions do not wait for this record, so a slow disk delays no messages.
-                effects.journal.persist(registers::record(SEEN[place], start), effects.out);
-            }
+        let own = slot(self.me);
+        let others = theirs.enumerate().filter(|(place, _)| *place != own);
+        for (place, start) in others.chain(votes(peer).then_some((slot(from), peer.start))) {
+            self.record_start(place, start, effects);
+        }
+        self.starts.has_unrecorded |= !votes(peer);
+    }
+
+    /// Records the starts of the peers without a vote, if those could now be readmitted.
+    pub(super) fn record_lost_starts(
+        &mut self,
+        peers: &Peers<'_>,
+        members: &Configuration,
+        effects: &mut Effects<'_>,
+    ) {
+        let has_vote = |node| match peers.get(&node) {
+            Some(peer) => votes(peer),
+            None => node == self.me && self.votes(),
+        };
+        // With two voters or a write quorum, fewer than a majority may suffice for a readmission.
+        let may_readmit = members.is_quorum(has_vote)
+            || self.votes() && (members.voters().count() <= 2 || self.write_quorum != 0);
+        let lost = || peers.iter().filter(|(_, peer)| !votes(peer));
+        if may_readmit && self.disk.is_some() {
+            lost().for_each(|(node, peer)| self.record_start(slot(*node), peer.start, effects));
+        }
+        self.starts.has_unrecorded = !may_readmit && lost().next().is_some();
+    }
+
+    fn record_start(&mut self, place: usize, start: u64, effects: &mut Effects<'_>) {
+        if start & COUNT > self.starts.table[place] & COUNT {
+            (self.starts.table[place], self.is_changed) = (start, true);
+            // Introductions do not wait for this record, so a slow disk delays no messages.
+            effects.journal.persist(registers::record(SEEN[place], start), effects.out);
         }
     }
+}
+
+fn votes(peer: &Introduction) -> bool {
+    !peer.is_lost && peer.identity.stage != Stage::Empty
 }
 
 impl Starts {
@@ -84,6 +121,7 @@ impl Starts {
             tag: (me.0 / SEEN.len() as u64).wrapping_mul(RANDOM + 1) & TAG,
             random: Some(rng.next_u64() & RANDOM),
             table: SEEN.map(|name| registers::get(log, name).unwrap_or(0)),
+            has_unrecorded: false,
         }
     }
 

@@ -19,7 +19,7 @@ impl Links {
         journal: &mut Persisted,
         out: &mut Vec<Output>,
     ) {
-        if self.admission.is_empty() || self.admission.is_upgrading() {
+        if self.admission.needs_review() {
             let peers = introductions(&self.links);
             self.admission.review(&peers, members, now, &mut Effects { journal, out });
         }

@@ -64,7 +64,9 @@ impl Replica {
             self.members.1 = Arc::clone(self.log.configuration().1);
         }
         let is_lost = !self.links.admission.votes();
-        if is_lost && !self.is_lost && self.ring.is_operational() {
+        // A voter that founds an ensemble alone stays in the same ring.
+        let is_alone = self.log.configuration().1.voters().eq([self.config.me]);
+        if is_lost != self.is_lost && (is_lost || is_alone) && self.ring.is_operational() {
             self.submit_to_ring(now, &RingMessage::Again); // its last report is outdated
         }
         self.is_lost = is_lost;
