@@ -150,6 +150,9 @@ fn summary(members: &[Member], roster: &Roster, problems: &[String]) -> (Health,
     };
     let unlisted = roster.unlisted.iter().copied().filter(|id| roster.is_voter(*id)).collect();
     let state = match () {
+        () if roster.is_split => {
+            return (Health::Unknown, "Unknown: several members claim to lead".to_owned());
+        }
         () if count(&[Role::Standalone]) > 0 => "a standalone server".to_owned(),
         () if roster.has_leader => voters,
         () if count(&[Role::NotServing, Role::ReadOnly]) == 0 => {

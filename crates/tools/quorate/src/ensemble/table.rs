@@ -14,7 +14,8 @@ pub(super) fn text(status: &EnsembleStatus) -> String {
     if !status.links.is_empty() {
         text += &table(&["LINK", "STATE", ""], status.links.iter().map(link).collect());
     }
-    let notes = status.problems.iter().filter(|it| !it.starts_with("The link between"));
+    let in_table = Vec::from_iter(status.links.iter().map(Link::describe));
+    let notes = status.problems.iter().filter(|it| !in_table.contains(it));
     let notes = Vec::from_iter(notes.chain(&status.hints).map(|note| printable(note)));
     if !notes.is_empty() {
         text += &format!("\n{}\n", notes.join("\n"));

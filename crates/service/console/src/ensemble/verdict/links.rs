@@ -62,7 +62,8 @@ impl Links {
 
 impl Link {
     /// A sentence about a link that is not up, without a full stop.
-    pub(super) fn describe(&self) -> String {
+    #[must_use]
+    pub fn describe(&self) -> String {
         let ([a, b], detail) = (self.between, self.detail.as_deref().unwrap_or_default());
         let state = if self.state == LinkState::Down { "down" } else { "unknown" };
         format!("The link between {a} and {b} is {state}: {detail}")

@@ -21,6 +21,8 @@ pub(super) struct Roster {
     /// The members that have responded, or that the leader reports as in sync.
     pub(super) running: SortedSet<i64>,
     pub(super) has_leader: bool,
+    /// Whether several members claim to lead. Nothing shows which of them has the right voters.
+    pub(super) is_split: bool,
     /// The leader, if it has responded.
     pub(super) leader: Option<i64>,
     pub(super) engine: String,
@@ -36,7 +38,9 @@ impl Roster {
     pub(super) fn of(state: &State) -> Roster {
         let members = &state.members;
         let leader = members.iter().find(|it| it.role() == Role::Leader).and_then(Polled::fresh);
-        let membership = membership(state);
+        let leaders = members.iter().filter(|it| it.role() == Role::Leader).map(Polled::name);
+        let is_split = leaders.collect::<SortedSet<String>>().len() > 1;
+        let membership = membership(state).filter(|_| !is_split);
         let Matched { ids, is_identified, mut unlisted } =
             Matched::of(members, membership.as_ref());
         let is_guessed = is_identified.contains(&false);
@@ -79,6 +83,7 @@ impl Roster {
             leader,
             engine: engine.unwrap_or_else(|| "zab".to_owned()),
             rivals,
+            is_split,
             has_leader: members.iter().any(serves),
             // Guessed ids are not good enough with groups and weights, where it matters which voter
             // is which.

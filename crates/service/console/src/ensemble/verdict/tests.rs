@@ -102,6 +102,15 @@ fn members_that_are_not_polled_count_only_if_the_leader_confirms_them() {
 }
 
 #[test]
+fn with_two_leaders_neither_side_is_taken_for_the_ensemble() {
+    let sides = [member(1, "leader", 1), member(2, "follower", 3), member(3, "leader", 3)];
+    let state = polled(sides.map(Some));
+    check(&state, &expect!["Unknown: several members claim to lead; ? ? ?"]);
+    let status = super::EnsembleStatus::of(&state, 0);
+    assert!(status.voters.is_empty() && status.members.iter().all(|member| !member.in_sync));
+}
+
+#[test]
 fn flexible_quorums_and_weights_decide() {
     let with = |change: &dyn Fn(&mut MemberStatus)| {
         polled((1..=3).map(|id| {
