@@ -144,6 +144,11 @@ pub enum Fault {
     FailingChecks,
     /// A second member starts with a name that is in use.
     DuplicateName,
+    /// The operator gives some members arbitrary or outdated server lines, and may switch
+    /// `reconfigEnabled`.
+    WrongFiles,
+    /// A quorum of the members starts without their volumes, before the member that has its own.
+    MissingVolumes,
 }
 
 /// Where a fault strikes, and for how long.

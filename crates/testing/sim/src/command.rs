@@ -60,6 +60,9 @@ pub struct Arguments {
     /// With standalone or members: add greedy clients, and make all limits small
     #[arg(long)]
     greedy: bool,
+    /// With members: the operator ignores the runbook, edits files at random and loses volumes
+    #[arg(long, conflicts_with = "damage")]
+    operator: bool,
     /// With recipes: run only this recipe instead of a random one
     #[arg(long, value_name = "NAME", value_parser = crate::recipe_names())]
     recipe: Option<String>,
@@ -156,7 +159,8 @@ impl Arguments {
     fn simulator(&self, what: SimulationKind) -> Simulator {
         let engine = engine_named(&self.engine).expect("the command line accepts only these names");
         let (damage, recipe, protocol) = (self.damage, self.recipe.clone(), self.protocol);
-        Simulator { what, engine, damage, greedy: self.greedy, recipe, protocol }
+        let (greedy, operator) = (self.greedy, self.operator);
+        Simulator { what, engine, damage, greedy, operator, recipe, protocol }
     }
 
     /// Returns whether all invariants held.
@@ -166,6 +170,9 @@ impl Arguments {
         }
         if self.greedy && !matches!(what, SimulationKind::Standalone | SimulationKind::Members) {
             return Err("--greedy works only with standalone and members".to_owned());
+        }
+        if self.operator && what != SimulationKind::Members {
+            return Err("--operator works only with members".to_owned());
         }
         let simulator = self.simulator(what);
         if what == SimulationKind::Commit && self.replay.is_none() && !self.quiet {
@@ -256,6 +263,7 @@ impl Arguments {
         words.extend(self.recipe.iter().map(|recipe| format!("--recipe {recipe}")));
         words.extend(self.damage.then(|| "--damage".to_owned()));
         words.extend(self.greedy.then(|| "--greedy".to_owned()));
+        words.extend(self.operator.then(|| "--operator".to_owned()));
         format!("{} --replay {seed}", words.join(" "))
     }
 }

@@ -55,6 +55,8 @@ pub struct Ensemble {
     pub observers_forget: bool,
     /// The UDP settings; `None` if members use only TCP.
     pub udp: Option<Udp>,
+    /// Whether the operator ignores the runbook.
+    pub has_random_operator: bool,
     /// With Paxos, the member that has a higher priority than the others.
     pub preferred: Option<NodeId>,
 }
@@ -152,6 +154,7 @@ impl Ensemble {
             observers_forget: false,
             udp: None,
             preferred: None,
+            has_random_operator: false,
             joiners,
             reconfig: changes || rng.one_in(8),
             setup,

@@ -16,6 +16,9 @@ pub(crate) enum FaultStep {
     Restart(usize),
     /// A member is paused again for this duration.
     Stutter(usize, Duration),
+    /// The only member that has its volume starts.
+    StartSurvivor(usize),
+    ReturnVolumes,
 }
 
 impl World {
@@ -24,6 +27,9 @@ impl World {
     pub(crate) fn strike_planned(&mut self, index: usize) -> Step {
         let planned = self.options.strikes().get(index).copied();
         let Some(strike) = planned.filter(|_| !self.healed) else { return Ok(()) };
+        if matches!(strike.fault, Fault::WrongFiles | Fault::MissingVolumes) {
+            self.check_survivors()?;
+        }
         let outer = std::mem::replace(&mut self.rng, Rng::new(strike.seed));
         let member = self.rng.below(self.sites.len() as u64) as usize;
         self.strike(member, strike.fault);
@@ -54,6 +60,8 @@ impl World {
             Fault::Reconfigure => return self.reconfigure(),
             Fault::ChangeSetting => self.change_setting(hold),
             Fault::EditMembers => return self.edit_members(hold),
+            Fault::WrongFiles => return self.write_wrong_files(hold),
+            Fault::MissingVolumes => return self.lose_volumes(hold),
             Fault::Diverge => return self.diverge(member),
             Fault::ClockSkew => self.skew_clock(member),
             Fault::OneWayDial => return self.dial_one_way(member, hold),
@@ -129,6 +137,11 @@ impl World {
                 self.handle(member, node::Input::Leaving)?;
                 self.schedule_next(member);
             }
+            FaultStep::StartSurvivor(member) => {
+                self.sites[member].frozen = false;
+                return self.start(member);
+            }
+            FaultStep::ReturnVolumes => self.return_volumes(),
             FaultStep::Stutter(member, pause) => self.stutter(member, pause),
             FaultStep::Restart(member) => {
                 let power = self.rng.one_in(2);

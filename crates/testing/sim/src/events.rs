@@ -13,6 +13,7 @@ use crate::greedy::Admissions;
 use crate::ledger::Ledger;
 use crate::options::Options;
 use crate::programs::Program;
+use crate::random_operator::RandomOperator;
 use crate::report::{Reached, Report};
 use crate::scaling::Files;
 use crate::shown::SeenZxids;
@@ -182,6 +183,7 @@ pub(crate) struct World {
     pub(crate) changes_ended: i64,
     /// The membership in the configuration files; `None` for a standalone server.
     pub(crate) files: Option<Files>,
+    pub(crate) operator: RandomOperator,
     /// When a member last became leader.
     pub(crate) led_since: Time,
     /// The members that are healed when the faults end.
@@ -211,7 +213,9 @@ impl World {
         }
         let mode = if options.strict_names { MetadataMode::Strict } else { MetadataMode::Ordered };
         let nodes = options.ensemble.as_ref().map_or(vec![NodeId(1)], Ensemble::everyone);
-        let site = |node: &NodeId| Site::new(*node, mode, options.limited_keeper(*node));
+        let dirs = options.dirs();
+        let site =
+            |node: &NodeId| Site::new(*node, mode, dirs.clone(), options.limited_keeper(*node));
         let sites: Vec<Site> = nodes.iter().map(site).collect();
         let ledger = if options.orders_requests() {
             Ledger::of_requests()
@@ -248,6 +252,7 @@ impl World {
                 .ensemble
                 .as_ref()
                 .map(|it| Files { setup: it.setup.clone(), edits: Vec::new() }),
+            operator: RandomOperator::default(),
             led_since: Time::ZERO,
             healed: false,
             healed_at: Time::ZERO,

@@ -12,6 +12,9 @@ impl World {
             // checks.
             return program.judge(&self.ledger.changes_of_recipes());
         }
+        if self.has_wrong_files() {
+            return Ok(()); // the model cannot know which configuration was in effect
+        }
         for client in &mut self.clients {
             client.disconnected(sim_kit::checker::Fate::Broken);
         }

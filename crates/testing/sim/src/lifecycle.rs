@@ -41,6 +41,8 @@ impl World {
         if site.frozen || site.host.is_some() {
             return Ok(());
         }
+        self.install_file(member);
+        let site = &mut self.sites[member];
         site.start += 1;
         self.reached.starts += 1;
         let fuse = site.recovery_fuse.take();
@@ -220,11 +222,11 @@ impl World {
         let contacts = self.contacts(member, &tree);
         let shared = Shared::new(tree);
         let site = &self.sites[member];
-        let (kept, listed) = (site.configurations(), self.files.as_ref().map(|it| &it.setup));
+        let lines = self.server_lines(member);
         let config = node::Config {
             keeper: Arc::clone(&site.keeper_config),
             checkpoint: CheckpointConfig { txns: self.options.snap_count, log_bytes: None },
-            engine: self.options.engine(site.node, listed, kept),
+            engine: self.options.engine(site, lines.as_ref()),
             tree: tree::Config { digest: true, owners: site.keeper_config.owners },
             field_size_max: site.keeper_config.field_size_max,
         };
@@ -258,10 +260,13 @@ impl World {
             running.set_write_limits(greedy.writes[member]);
             running.limit_log(greedy.log_bytes);
         }
+        if let Some(bootstrap) = self.bootstrap(member) {
+            running.set_bootstrap(now, bootstrap, &mut out);
+        }
         let site = &mut self.sites[member];
-        if let (Some(ensemble), Some(files)) = (&self.options.ensemble, &self.files) {
-            let lines = ensemble.file(&files.setup, site.node);
-            running.set_file(now, &lines, site.keeper_config.rules(), &mut out);
+        site.recovered = site.tip;
+        if let (Some(lines), Some(files)) = (lines, &self.files) {
+            running.set_file(now, &lines.own, site.keeper_config.rules(), &mut out);
             site.voters_read.clone_from(&files.setup.voters);
         }
         site.host = Some(Host::new(shared, running, journal, contacts));

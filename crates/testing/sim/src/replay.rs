@@ -22,11 +22,13 @@ impl Replay {
     /// The simulator's name, followed by its options as `name=value`.
     #[must_use]
     pub fn words(&self) -> Vec<String> {
-        let Simulator { what, engine, damage, greedy, recipe, protocol } = &self.simulator;
+        let Simulator { what, engine, damage, greedy, operator, recipe, protocol } =
+            &self.simulator;
         let mut words = vec![name_of(what)];
         words.extend((*engine != EngineKind::Zab).then(|| format!("engine={}", engine.name())));
         words.extend(damage.then(|| "damage=yes".to_owned()));
         words.extend(greedy.then(|| "greedy=yes".to_owned()));
+        words.extend(operator.then(|| "operator=yes".to_owned()));
         words.extend(recipe.iter().map(|recipe| format!("recipe={recipe}")));
         words.extend(
             (*what == SimulationKind::Commit).then(|| format!("protocol={}", name_of(protocol))),
@@ -48,8 +50,15 @@ impl Replay {
         let what = ValueEnum::from_str(words.next().unwrap_or_default(), false);
         let what = what.map_err(|_| "there is no such simulator")?;
         let (engine, protocol, mut strikes) = (EngineKind::Zab, commits::Name::Replicated, None);
-        let mut it =
-            Simulator { what, engine, damage: false, greedy: false, recipe: None, protocol };
+        let mut it = Simulator {
+            what,
+            engine,
+            damage: false,
+            greedy: false,
+            operator: false,
+            recipe: None,
+            protocol,
+        };
         for word in words {
             match word.split_once('=').unwrap_or_default() {
                 ("engine", name) => {
@@ -57,6 +66,7 @@ impl Replay {
                 }
                 ("damage", "yes") => it.damage = true,
                 ("greedy", "yes") => it.greedy = true,
+                ("operator", "yes") => it.operator = true,
                 ("recipe", name) if recipe_names().contains(&name) => {
                     it.recipe = Some(name.to_owned())
                 }

@@ -52,6 +52,7 @@ pub struct Reached {
     pub withdrawals: u64,
     pub abandoned: u64,
     pub replaced_disks: u64,
+    pub ranked_survivors: u64,
     pub begun_in_memory: u64,
     pub faults: SortedMap<Fault, u64>,
     /// The counters of the recipe programs.
@@ -83,7 +84,7 @@ impl sim_kit::Counts for Reached {
             datagrams ended linearizable_reads read_only_sessions void_reads upgrades
             discarded_trees
             settings_changed withdrawals abandoned replaced_disks begun_in_memory
-            snapshots_installed);
+            snapshots_installed ranked_survivors);
     }
 }
 
@@ -107,7 +108,9 @@ impl fmt::Display for Reached {
             "starts {starts}, power losses {power_losses}, kills {kills}, crashes at boundaries \
              {crashes_at_boundaries}, torn tails {torn_tails}, disk failures {disk_failures}, \
              exits after a failed snapshot install {ended}, disks replaced {replaced_disks}, \
-             replayed {replayed}, observers started in memory {begun_in_memory}"
+             replayed {replayed}, observers started in memory {begun_in_memory}, lagging \
+             survivors ranked {}",
+            self.ranked_survivors
         )?;
         let Reached { snapshots, snapshots_failed, skipped_snapshots, .. } = self;
         let Reached { snapshot_steps_with_writes, snapshots_installed, purged, .. } = self;

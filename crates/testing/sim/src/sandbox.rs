@@ -306,6 +306,7 @@ impl Layout {
             observers_forget: false,
             udp: None,
             preferred: None,
+            has_random_operator: false,
         };
         Options {
             fault_every: Duration::MAX,

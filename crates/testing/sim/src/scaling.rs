@@ -12,6 +12,7 @@ use sim_kit::Simulation;
 use sim_kit::checker::Configuration;
 use sorted::StableSort;
 use std::time::Duration;
+use wire::quorum::Membership;
 
 /// The membership in the members' configuration files.
 #[derive(Clone, Debug)]
@@ -23,7 +24,26 @@ pub(crate) struct Files {
     pub(crate) edits: Vec<Configuration>,
 }
 
+/// The server lines with which a member starts.
+pub(crate) struct ServerLines {
+    /// The initial members, which exclude nodes that may join later.
+    pub(crate) initial: Membership,
+    /// The lines in the member's file, which always lists the member itself.
+    pub(crate) own: Membership,
+}
+
 impl World {
+    /// `None` for a standalone server.
+    pub(crate) fn server_lines(&self, member: usize) -> Option<ServerLines> {
+        let (ensemble, site) = (self.options.ensemble.as_ref()?, &self.sites[member]);
+        let [dynamic, _] = site.configurations();
+        if let Some(own) = dynamic.filter(|_| ensemble.has_random_operator).or(site.file.clone()) {
+            return Some(ServerLines { initial: own.clone(), own });
+        }
+        let setup = &self.files.as_ref()?.setup;
+        Some(ServerLines { initial: membership(setup), own: ensemble.file(setup, site.node) })
+    }
+
     /// Adds or removes voters. Returns whether that was possible now.
     pub(crate) fn edit_members(&mut self, hold: Duration) -> bool {
         let (Some(ensemble), Some(files)) = (&self.options.ensemble, &self.files) else {

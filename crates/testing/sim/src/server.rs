@@ -339,6 +339,7 @@ impl World {
             match journal.perform(output) {
                 Ok(None) => {
                     site.has_done(&self.ledger, done);
+                    site.check_dropped(&self.ledger)?;
                     if let Done::Installed(_) = done {
                         self.reached.snapshots_installed += 1;
                         let behind = site.votes_after_state();

@@ -16,6 +16,9 @@ impl World {
     pub(crate) fn heal(&mut self) -> Step {
         (self.healed, self.healed_at) = (true, self.now);
         self.note("heal", 0, 0, &[]);
+        if self.options.has_random_operator() {
+            self.correct_mistakes();
+        }
         self.core = self.choose_core();
         self.net.unblock_all();
         for member in 0..self.sites.len() {
@@ -146,7 +149,9 @@ impl World {
         } else {
             self.apps_have_left()
         };
-        if settled {
+        if settled && self.enable_reconfig() {
+            self.settle_by = self.now + self.options.settles_within();
+        } else if settled {
             if !has_abandoned_sessions {
                 return self.end();
             }

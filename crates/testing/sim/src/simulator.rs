@@ -16,6 +16,7 @@ pub(crate) struct Simulator {
     pub(crate) engine: EngineKind,
     pub(crate) damage: bool,
     pub(crate) greedy: bool,
+    pub(crate) operator: bool,
     pub(crate) recipe: Option<String>,
     pub(crate) protocol: commits::Name,
 }
@@ -42,6 +43,9 @@ impl Simulator {
         };
         Some(match self.what {
             SimulationKind::Standalone => servers(user, &|seed| limited(options(seed), seed)),
+            SimulationKind::Members if self.operator => servers(user, &|seed| {
+                limited(members_over(engine, seed).with_random_operator(seed), seed)
+            }),
             SimulationKind::Members if self.damage && engine == EngineKind::Zab => {
                 servers(user, &|seed| limited(members_damaged(seed), seed))
             }

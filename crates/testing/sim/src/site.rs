@@ -10,13 +10,14 @@ use base::{NodeId, Time};
 use broadcast::Base;
 use node::Output;
 use protocol_sim::engines::Counted;
+use sim_kit::checker::Violation;
 use sim_kit::clock::Clock;
 use sorted::SortedMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use storage::Dirs;
 use storage::simulated::MetadataMode;
-use wire::quorum::{Membership, Rules};
+use wire::quorum::Membership;
 
 /// A machine, whether or not a member is running on it.
 pub(crate) struct Site {
@@ -28,6 +29,12 @@ pub(crate) struct Site {
     pub(crate) keeper_config: Arc<keeper::Config>,
     /// The voters that the configuration file listed at the last start.
     pub(crate) voters_read: Vec<NodeId>,
+    /// The server lines that the random operator has written, if it has.
+    pub(crate) file: Option<Membership>,
+    /// The server lines and the value of `reconfigEnabled` for the next start, if they were edited.
+    pub(crate) next_file: Option<(Membership, bool)>,
+    /// The last entry that the log had at the start, until the member keeps a copy of its log.
+    pub(crate) recovered: i64,
     pub(crate) host: Option<Host>,
     /// How often the member has started. Events of earlier starts are dropped.
     pub(crate) start: u64,
@@ -74,15 +81,23 @@ pub(crate) struct Site {
 }
 
 impl Site {
-    pub(crate) fn new(node: NodeId, mode: MetadataMode, keeper: keeper::Config) -> Site {
+    pub(crate) fn new(
+        node: NodeId,
+        mode: MetadataMode,
+        dirs: Dirs,
+        keeper: keeper::Config,
+    ) -> Site {
         Site {
             node,
             disk: PoweredDisk::new(mode),
-            dirs: Dirs::single("/data"),
+            dirs,
             clock: Clock::default(),
             wall_offset: WALL_AT_START,
             keeper_config: Arc::new(keeper),
             voters_read: Vec::new(),
+            file: None,
+            next_file: None,
+            recovered: 0,
             host: None,
             start: 0,
             tip: 0,
@@ -135,7 +150,7 @@ impl Site {
                 *end = self.durable.min(*end);
             }
             Output::BeginInstall { at } => {
-                self.replaced = self.durable;
+                (self.replaced, self.recovered) = (self.durable, 0);
                 (self.durable, self.epochs.written.1) = (0, 0);
                 let coming = self.slots.as_ref().map(|slots| slots.coming);
                 self.installing = coming.or_else(|| Some(ledger.entry_at(at.0)));
@@ -159,6 +174,7 @@ impl Site {
                     votes.shorten(base);
                 }
             }
+            Output::Register { name: broadcast::DROPPED_AFTER, .. } => self.recovered = 0,
             Output::Register { name: raft::TERM | paxos::ROUND, value, .. } => {
                 if let Some(slots) = &mut self.slots {
                     slots.term = *value;
@@ -221,6 +237,17 @@ impl Site {
             Done::Nothing => return,
         }
         self.durable = self.tip;
+    }
+
+    /// Checks that the member has kept a copy if it has dropped entries that it had at its start. It
+    /// cannot know whether it had applied them.
+    pub(crate) fn check_dropped(&self, ledger: &Ledger) -> Result<(), Violation> {
+        if self.uncut.is_none() || ledger.leads_to(self.recovered, self.tip) || self.recovered == 0
+        {
+            return Ok(());
+        }
+        let what = format!("member {} drops {:#x} without a copy", self.node.0, self.recovered);
+        Err(Violation::new("dropped", what))
     }
 
     /// Records that an fsync has completed, so that everything appended is durable.
@@ -295,7 +322,7 @@ impl Site {
     /// committed configuration omits this member, the operator adds a server line for the member,
     /// because a server does not start without its own line.
     pub(crate) fn configurations(&self) -> [Option<Membership>; 2] {
-        let parse = |text: &str| Membership::parse(text, &Rules::DEFAULT).ok();
+        let parse = |text: &str| Membership::of_text(text.as_bytes(), false);
         let kept = [wire::quorum::CONFIGURATION, wire::quorum::NEXT_CONFIGURATION];
         let [committed, next] = kept.map(|name| parse(&self.kept(name)?));
         let id = self.node.0;

@@ -13,6 +13,7 @@ mod ledger;
 mod members;
 mod operations;
 mod programs;
+mod random_operator;
 mod recipes;
 mod scenarios;
 mod standalone;

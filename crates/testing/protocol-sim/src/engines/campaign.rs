@@ -85,13 +85,9 @@ fn draw_any(
     if subject.stores_identity() {
         options.add_operators(&mut rng, subject.patience(), &IDENTITY_FAULTS);
     } else if properties.lost_voters {
-        // ZAB members can detect a member of another ensemble, but cannot detect that their own
-        // disk is an old copy. So inject the fault `ReusedAddress`, but not `OldCopy`.
-        options.add_operators(
-            &mut rng.clone().fork(),
-            subject.patience(),
-            &[Fault::ReusedAddress; 2],
-        );
+        let rng = &mut rng.clone().fork();
+        options.add_operators(rng, subject.patience(), &[Fault::ReusedAddress; 2]);
+        options.add_operators(rng, subject.patience(), &[Fault::OldCopy; 3]);
     }
     let changes = options.setup.changes;
     let may_strike = |fault| subject.tolerates(fault) && (changes || fault != Fault::Reconfigure);

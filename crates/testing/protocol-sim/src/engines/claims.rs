@@ -23,7 +23,10 @@ impl Host {
                 Claim::Slots(index) => self.check_slots(index)?,
                 Claim::Register(name, value) => self.check_register(name, value)?,
                 Claim::Promised(period) => self.check_promised(period, scene)?,
-                Claim::Installed(period) => self.check_installed(id, period, scene)?,
+                Claim::Installed(period) => {
+                    self.check_installed(id, period, scene)?;
+                    self.declare_installed(scene);
+                }
             }
         }
         Ok(())

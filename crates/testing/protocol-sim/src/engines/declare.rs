@@ -30,10 +30,21 @@ impl Host {
             self.disk.lost = false;
             scene.judge.restored(self.index);
         }
+        let before = scene.judge.holdings[self.index].periods;
+        if before.zip(periods).is_some_and(|(before, now)| now.1 > before.1) {
+            self.declare_installed(scene);
+        }
         if scene.subject.properties.readmits {
             self.declare_vote(scene);
         }
         scene.judge.holds(self.index, tip, rank, periods)
+    }
+
+    /// A ZAB member on an old copy counts again once it has a leader's history.
+    pub(crate) fn declare_installed(&self, scene: &mut StepContext<'_>) {
+        if self.has_old_generation() {
+            scene.judge.restored(self.index);
+        }
     }
 
     fn declare_vote(&mut self, scene: &mut StepContext<'_>) {

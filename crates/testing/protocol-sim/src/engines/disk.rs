@@ -288,11 +288,12 @@ impl Disk {
         (self.failed, self.fails_next) = (false, false);
     }
 
-    /// Erases everything except the persisted texts, which a real server stores next to the
+    /// Erases everything except the persisted configurations, which a real server stores next to the
     /// operator's files. `votes` says whether the member may have made promises, which are lost as
     /// well.
     pub(crate) fn wipe(&mut self, votes: bool) {
-        let texts = std::mem::take(&mut self.durable.texts);
+        let mut texts = std::mem::take(&mut self.durable.texts);
+        texts.remove(zab::ENSEMBLE_STATE);
         let by_slot = self.durable.votes.as_ref().map(|_| Votes::default());
         let image = Image { texts, votes: by_slot, ..Image::default() };
         *self = Disk { live: image.clone(), durable: image, lost: votes, ..Disk::default() };

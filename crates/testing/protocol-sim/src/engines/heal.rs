@@ -86,7 +86,8 @@ impl World {
             let out = self.rng.below(voters) as usize;
             let node = self.members[out].host.node;
             let abstains = |member: usize| {
-                self.subject.abstains(&self.members[member].host.disk.durable.registers)
+                let host = &self.members[member].host;
+                self.subject.abstains(&host.disk.durable.registers) || host.has_old_generation()
             };
             let rest = |member: usize| member != out && core.contains(&member) && !abstains(member);
             if self.subject.is_replaceable(node) && self.judge.can_elect(rest) {

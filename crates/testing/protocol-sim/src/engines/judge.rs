@@ -54,7 +54,7 @@ pub(super) struct Change {
 pub(crate) struct Holding {
     pub(crate) tip: Chain,
     pub(crate) rank: Option<(i64, Zxid)>,
-    periods: Option<(i64, i64)>,
+    pub(crate) periods: Option<(i64, i64)>,
 }
 
 /// The checker's record of the run.

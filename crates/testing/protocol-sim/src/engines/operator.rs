@@ -8,9 +8,10 @@ use crate::engines::change::Members;
 use crate::engines::chaos::FaultStep;
 use crate::engines::disk::{Disk, Image};
 use crate::engines::events::{Event, World};
+use crate::engines::host::Host;
 use crate::engines::judge::{Step, violated};
 use crate::engines::subject::Registers;
-use base::Rng;
+use base::{NodeId, Rng};
 use broadcast::View;
 use std::time::Duration;
 
@@ -24,6 +25,8 @@ pub(crate) struct Tampering {
     /// Set if the member has lost data. It may vote again only once its start counter exceeds this
     /// value.
     pub(crate) forgot: Option<i64>,
+    /// With ZAB, the generation of the disk that an old copy has replaced.
+    pub(crate) replaced_generation: Option<u64>,
     /// The members in its configuration file, if they differ from the initial ones.
     pub(crate) listed: Option<Members>,
 }
@@ -43,6 +46,45 @@ pub(crate) fn starts(registers: &Registers, name: &str) -> i64 {
     registers.get(name).map_or(0, |start| start >> 16 & 0xff_ffff)
 }
 
+/// A copy of a member's disk, if the member has served with it.
+fn copy_of(host: &Host) -> Option<Image> {
+    let disk = &host.disk.durable;
+    (has_vote(&disk.registers) || generation(disk, OWN, host.node) > 0).then(|| disk.clone())
+}
+
+/// Whether a peer's disk shows that the member `own` has started since this copy was made.
+fn has_seen_later_disk(peer: &Image, own: &Host, copy: &Image) -> bool {
+    let copied = generation(copy, OWN, own.node);
+    if copied > 0 {
+        let seen = generation(peer, "seen=", own.node);
+        return seen > copied && seen == generation(&own.disk.durable, OWN, own.node);
+    }
+    let (copied, seen) = (starts(&copy.registers, "start"), format!("seen{}", own.node.0));
+    let disk = |image: &Image, name: &str| image.registers.get(name).map(|start| start >> 40);
+    let current = disk(&own.disk.durable, "start");
+    current.is_some()
+        && disk(peer, &seen) == current
+        && (current != disk(copy, "start") || starts(&peer.registers, &seen) > copied)
+}
+
+/// The generation of a ZAB member in the line of this name; 0 if the disk has none.
+fn generation(disk: &Image, name: &str, of: NodeId) -> u64 {
+    let (state, prefix) = (disk.texts.get(zab::ENSEMBLE_STATE), format!("{name}{},", of.0));
+    let mut lines = state.into_iter().flat_map(|text| text.lines());
+    lines.find_map(|line| line.strip_prefix(&prefix)?.parse().ok()).unwrap_or(0)
+}
+
+/// The line with the generation of a ZAB member's own disk.
+const OWN: &str = "generation=";
+
+impl Host {
+    /// Whether this ZAB member runs on an old copy, and its peers can still tell that.
+    pub(crate) fn has_old_generation(&self) -> bool {
+        let latest = self.tampering.replaced_generation;
+        latest.is_some_and(|latest| generation(&self.disk.durable, OWN, self.node) <= latest)
+    }
+}
+
 impl World {
     /// Empties the data directory of a member.
     pub(crate) fn wipe(&mut self, member: usize, rng: &mut Rng) -> Step {
@@ -57,7 +99,7 @@ impl World {
         let is_marked = votes && !(self.subject.stores_identity() && rng.one_in(2));
         let host = &mut self.members[member].host;
         // The volume may only be missing, and come back later.
-        let copy = Some(host.disk.durable.clone()).filter(|it| has_vote(&it.registers));
+        let copy = copy_of(host);
         host.disk.wipe(is_marked);
         host.tampering = Tampering { copy, forgot: Some(-1), ..Tampering::default() };
         self.judge.wiped(member);
@@ -72,26 +114,15 @@ impl World {
         if self.is_tampered_with() {
             return Ok(());
         }
-        let node = self.members[member].host.node;
         let Some(copy) = &self.members[member].host.tampering.copy else {
             self.crash(member)?;
             let host = &mut self.members[member].host;
-            host.tampering.copy =
-                Some(host.disk.durable.clone()).filter(|it| has_vote(&it.registers));
+            host.tampering.copy = copy_of(host);
             return Ok(());
         };
-        let (copied, seen) = (starts(&copy.registers, "start"), format!("seen{}", node.0));
-        let disk = |registers: &Registers, name: &str| registers.get(name).map(|start| start >> 40);
-        let mut others =
-            self.members.iter().map(|other| &other.host).filter(|other| other.node != node);
-        let current = disk(&self.members[member].host.disk.durable.registers, "start");
-        let is_replaced = current != disk(&copy.registers, "start");
-        let is_known = others.all(|other| {
-            let theirs = &other.disk.durable.registers;
-            current.is_some()
-                && disk(theirs, &seen) == current
-                && (is_replaced || starts(theirs, &seen) > copied)
-        });
+        let own = &self.members[member].host;
+        let mut others = self.members.iter().map(|it| &it.host).filter(|it| it.node != own.node);
+        let is_known = others.all(|other| has_seen_later_disk(&other.disk.durable, own, copy));
         // Do not restore a copy from a time when the member was the only voter: the member would
         // serve from it without contacting any peer.
         let asks_nobody = self.judge.decides_alone(member, copy.tip().1);
@@ -101,8 +132,11 @@ impl World {
         self.crash(member)?;
         let host = &mut self.members[member].host;
         let copy = host.tampering.copy.take().expect("it was compared");
+        match generation(&host.disk.durable, OWN, host.node) {
+            0 => host.tampering.forgot = Some(starts(&copy.registers, "start")),
+            latest => host.tampering.replaced_generation = Some(latest),
+        }
         host.disk = Disk { live: copy.clone(), durable: copy, ..Disk::default() };
-        host.tampering.forgot = Some(copied);
         self.judge.wiped(member);
         self.counts.restored_copies += 1;
         self.with(member, |host, _, scene| host.declare(scene))
@@ -181,7 +215,7 @@ impl World {
         self.members.iter().map(|member| &member.host).any(|host| {
             let registers = &host.disk.durable.registers;
             let is_unaware = host.tampering.forgot.is_some() && has_vote(registers);
-            host.tampering.own_disk.is_some() || is_unaware
+            host.tampering.own_disk.is_some() || is_unaware || host.has_old_generation()
         })
     }
 }

@@ -2,14 +2,13 @@
 
 use super::Engine;
 use crate::options::Options;
-use base::NodeId;
+use crate::scaling::ServerLines;
+use crate::site::Site;
 use broadcast::Channel;
 use bytes::Bytes;
 use node::{EngineConfig, PaxosConfig, RaftConfig, TotemConfig};
-use protocol_sim::engines::{Setup, membership};
 use sim_kit::net::GROUP;
 use trace::view::MessageView;
-use wire::quorum::Membership;
 
 impl Options {
     /// Decodes what one member has sent to another.
@@ -23,20 +22,12 @@ impl Options {
         }
     }
 
-    /// The settings of a member's engine. `kept` holds the configurations on its disk: the
-    /// committed one and the last one seen.
-    pub(crate) fn engine(
-        &self,
-        node: NodeId,
-        listed: Option<&Setup>,
-        kept: [Option<Membership>; 2],
-    ) -> EngineConfig {
-        let (Some(ensemble), Some(listed)) = (&self.ensemble, listed) else {
+    /// The settings of a member's engine.
+    pub(crate) fn engine(&self, site: &Site, lines: Option<&ServerLines>) -> EngineConfig {
+        let (Some(ensemble), Some(lines)) = (&self.ensemble, lines) else {
             return EngineConfig::Solo;
         };
-        // The initial configuration excludes nodes that may join later.
-        let first = membership(listed);
-        let known = ensemble.file(listed, node);
+        let (node, first, known) = (site.node, lines.initial.clone(), &lines.own);
         let own = known.server(node.0.cast_signed()).expect("a member is in its own configuration");
         match &ensemble.engine {
             Engine::Zab => {}
@@ -70,13 +61,13 @@ impl Options {
             }
             Engine::Other(other) => return (other.config)(node, &first),
         }
-        let [committed, last_seen] = kept;
+        let [committed, last_seen] = site.configurations();
         EngineConfig::Zab(Box::new(zab::Config {
             me: node,
-            committed: committed.unwrap_or(known),
+            committed: committed.unwrap_or_else(|| known.clone()),
             observer_port: None,
             last_seen,
-            reconfig: ensemble.reconfig,
+            reconfig: site.keeper_config.reconfig_enabled,
             multi_address: false,
             listen_on_all: false,
             limits: ensemble.limits,

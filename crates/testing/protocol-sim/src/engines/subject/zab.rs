@@ -15,10 +15,10 @@ use std::time::Duration;
 use trace::view::{MessageView, RoleView};
 use wire::quorum::{
     CONFIGURATION, ForwardedRequest, Membership, NEXT_CONFIGURATION, Packet, PacketKind, PeerState,
-    Rules, packet_len, put_packet, put_packet_with_data,
+    packet_len, put_packet, put_packet_with_data,
 };
 use wire::{OpCode, Txn, TxnHeader, TxnRecord};
-use zab::{Config, Limits, ReadLogLimit, Safeguards, Zab};
+use zab::{Config, EnsembleState, Limits, ReadLogLimit, Safeguards, Zab};
 
 /// The ZAB engine with the parameters drawn from a seed.
 #[derive(Clone, Debug)]
@@ -103,6 +103,9 @@ impl Subject for ZabSubject {
             // Derive a number that is unique across all members and all their starts.
             let random = (now.0 << 8 | node.0) << 1;
             safeguards = safeguards.with_identity(identity, random).with_empty_vote_guard();
+            let state = durable.texts.get(zab::ENSEMBLE_STATE).map_or("", String::as_str);
+            let state = EnsembleState::parse(state).expect("the engine reads what it writes");
+            safeguards = safeguards.with_ensemble_state(state);
         }
         let durable = zab::Durable {
             accepted_epoch,
@@ -332,7 +335,7 @@ fn server(node: NodeId, votes: bool) -> String {
 }
 
 fn parse(text: &str) -> Membership {
-    Membership::parse(text, &Rules::DEFAULT).expect("the simulator writes valid configurations")
+    Membership::of_text(text.as_bytes(), false).expect("the simulator writes valid configurations")
 }
 
 /// The initial configuration of all members.

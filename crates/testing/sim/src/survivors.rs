@@ -1,0 +1,90 @@
+//! Checks the advice of `quorate recover`: of two survivors, the one with the higher rank has every
+//! decided transaction that the other has.
+
+use crate::ensemble::Engine;
+use crate::events::{Step, World};
+use crate::options::Options;
+use crate::site::Site;
+use broadcast::EngineKind;
+use node::migration::{EngineDirs, Migration, Survivor};
+use protocol_sim::engines::membership;
+use sim_kit::checker::Violation;
+use std::cmp::Ordering;
+use std::sync::Arc;
+use storage::Dirs;
+
+impl World {
+    /// Ranks the members' disks as if the ensemble had lost its quorum now.
+    pub(crate) fn check_survivors(&mut self) -> Step {
+        let decided = self.ledger.decided();
+        let is_still =
+            |site: &&Site| !site.lost && site.installing.is_none() && site.uncut.is_none();
+        let read = |site| Some((site, self.survivor(site)?));
+        let survivors: Vec<(&Site, Survivor)> =
+            self.sites.iter().filter(is_still).filter_map(read).collect();
+        let holders = survivors.iter().filter(|(site, _)| site.holds(&self.ledger, decided));
+        let mut compared = 0;
+        for (holder, held) in holders {
+            for (site, survivor) in &survivors {
+                // With Totem, the simulator knows only what a member has executed.
+                let has_all = match self.options.orders_requests() {
+                    true => self.entry_of_state(survivor.standing().zxid) >= decided,
+                    false => self.ledger.leads_to(decided, site.tip),
+                };
+                if !has_all && survivor.rank().compare(&held.rank()) != Some(Ordering::Less) {
+                    let (id, rank, other) = (holder.node.0, survivor.rank(), held.rank());
+                    let what = format!("{rank} lacks {decided:#x}, which {id} has with {other}");
+                    return Err(Violation::new("survivor", what));
+                }
+                compared += u64::from(!has_all);
+            }
+        }
+        self.reached.ranked_survivors += compared;
+        Ok(())
+    }
+
+    /// What `quorate recover --check` reads; `None` if the member has no complete data.
+    fn survivor(&self, site: &Site) -> Option<Survivor> {
+        let ensemble = self.options.ensemble.as_ref()?;
+        let migration = Migration {
+            dirs: all_dirs(),
+            me: site.node,
+            cluster: [1; 16],
+            initial: membership(&ensemble.setup),
+            recovery: self.options.recovery(),
+            tree: tree::Config { digest: true, owners: site.keeper_config.owners },
+            keeper: Arc::clone(&site.keeper_config),
+            snapshot: self.snapshot_options(),
+            journal: self.options.segments(),
+        };
+        let survivor = migration.survivor(&site.disk.inner().fork(), ensemble.engine.kind()?).ok();
+        survivor.filter(|survivor| !survivor.is_incomplete())
+    }
+}
+
+impl Options {
+    /// The directories of a member's data. They are those of a real server only if the operator
+    /// reads them.
+    pub(crate) fn dirs(&self) -> Dirs {
+        let ensemble = self.ensemble.as_ref().filter(|ensemble| ensemble.has_random_operator);
+        let engine = ensemble.and_then(|ensemble| ensemble.engine.kind());
+        engine.map_or(all_dirs().member, |engine| all_dirs().of(engine))
+    }
+}
+
+impl Engine {
+    /// `None` for an engine that is not part of the product.
+    fn kind(&self) -> Option<EngineKind> {
+        match self {
+            Engine::Zab => Some(EngineKind::Zab),
+            Engine::Raft(_) => Some(EngineKind::Raft),
+            Engine::Paxos(_) => Some(EngineKind::Paxos),
+            Engine::Totem(_) => Some(EngineKind::Totem),
+            Engine::Other(_) => None,
+        }
+    }
+}
+
+fn all_dirs() -> EngineDirs {
+    EngineDirs { member: Dirs::single("/data") }
+}
