@@ -171,7 +171,7 @@ fn tx_commands_report_only_what_they_have_verified() -> Result<()> {
 #[ignore = "needs databases, the previous release"]
 fn what_the_previous_release_left_in_doubt_is_recovered() -> Result<()> {
     let setting = Setting::start(Software::MariaDb)?;
-    let mut previous = Command::new(cache()?.join("previous-release/quorate"));
+    let mut previous = Command::new(cache()?.join("releases/7b95caa/quorate"));
     previous.arg("tx");
     let old = setting.serve(previous)?;
     // The program kills the server when one transaction is decided and another is only prepared.

@@ -109,7 +109,7 @@ fn parse(source: &str) -> Result<Vec<Ignored>> {
 /// Only `.ci/install --full` installs it.
 const NEWEST_ZOOKEEPER: &str = "ZooKeeper 3.9";
 
-/// `.ci/previous-release` builds it.
+/// `.ci/previous-releases` builds it, and the one before it.
 const PREVIOUS_RELEASE: &str = "the previous release";
 
 /// The prerequisites that a machine has after `.ci/install --full`.

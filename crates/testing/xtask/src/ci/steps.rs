@@ -133,7 +133,7 @@ fn full(commit: u64) -> Result<Vec<Step>> {
         step("all-long", LONG_TESTS).on(Binary::Test),
         step("slow", "cargo xtask ignored slow").on(Binary::Test),
         step("readers", "cargo xtask readers").on(Binary::Test),
-        step("upgrade", ".ci/previous-release && cargo xtask ignored upgrade").on(Binary::Test),
+        step("upgrade", ".ci/previous-releases && cargo xtask ignored upgrade").on(Binary::Test),
         step("upgrade-agents", UPGRADE_AGENTS).on(Binary::Test),
         step("zookeeper-3.9", "cargo xtask ignored zookeeper-3.9").on(Binary::Test),
         step("lab-all", "interop/pages/lab/browser \"$QUORATE_BIN\" --all").on(Binary::Test),
@@ -233,10 +233,10 @@ impl Simulation {
     }
 }
 
-const UPGRADE_AGENTS: &str = ".ci/previous-release && interop/registry/agents-upgrade \"$QUORATE_BIN\" \
-    \"${QUORATE_CACHE:-$HOME/.cache/quorate}/previous-release/quorate\"";
+const UPGRADE_AGENTS: &str = ".ci/previous-releases && interop/registry/agents-upgrade \"$QUORATE_BIN\" \
+    \"${QUORATE_CACHE:-$HOME/.cache/quorate}/releases/7b95caa/quorate\"";
 
-const SIMULATIONS: [Simulation; 21] = [
+const SIMULATIONS: [Simulation; 25] = [
     Simulation { name: "standalone", command: "standalone --quiet", seeds: 400 },
     Simulation { name: "members", command: "members", seeds: 1000 },
     Simulation { name: "members-totem", command: "members --engine totem", seeds: 1000 },
@@ -247,6 +247,10 @@ const SIMULATIONS: [Simulation; 21] = [
     Simulation { name: "greedy-totem", command: "members --greedy --engine totem", seeds: 120 },
     Simulation { name: "greedy-raft", command: "members --greedy --engine raft", seeds: 80 },
     Simulation { name: "greedy-paxos", command: "members --greedy --engine paxos", seeds: 80 },
+    Simulation { name: "operator", command: "members --operator", seeds: 400 },
+    Simulation { name: "operator-totem", command: "members --operator --engine totem", seeds: 200 },
+    Simulation { name: "operator-raft", command: "members --operator --engine raft", seeds: 200 },
+    Simulation { name: "operator-paxos", command: "members --operator --engine paxos", seeds: 200 },
     Simulation { name: "recipes", command: "recipes", seeds: 600 },
     Simulation { name: "recipes-raft", command: "recipes --engine raft", seeds: 200 },
     Simulation { name: "recipes-paxos", command: "recipes --engine paxos", seeds: 150 },

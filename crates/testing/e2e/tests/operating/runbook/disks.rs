@@ -14,6 +14,7 @@ on_each_engine!(
     an_emptied_member_and_a_lagging_one_wait_for_the_third,
     a_restored_member_and_a_lagging_one_wait_for_the_third,
     an_earlier_disk_and_a_lagging_member_wait_for_the_third,
+    the_ensemble_resumes_when_two_missing_volumes_are_back,
     a_copy_that_is_started_elsewhere_does_not_dial_the_ensemble,
     a_member_with_another_history_stops_and_keeps_its_files,
     a_restarted_member_keeps_the_writes_that_its_leader_lacks,
@@ -78,12 +79,55 @@ fn an_emptied_member_and_a_lagging_one_wait_for_the_third(kind: &Kind) -> Result
     they_wait_for_the_third(three(kind)?, |ensemble| ensemble.replace_disk(2))
 }
 
+/// Waits until member 2 has stored that member 3 has started again.
+fn wait_until_the_start_is_stored(ensemble: &Ensemble) -> Result<()> {
+    ensemble.all_have(&["/a"])?;
+    if ensemble.kind(1).speaks_zookeepers() {
+        wait_for_generation(ensemble, 2)?;
+    }
+    Ok(())
+}
+
+/// Waits until member 2 of a ZAB ensemble has stored this generation of member 3.
+fn wait_for_generation(ensemble: &Ensemble, generation: u64) -> Result<()> {
+    let file = ensemble.data_directory(1).join("version-2/ensembleState");
+    let line = format!("seen=3,{generation}\n");
+    wait_until(&line, || Ok(fs::read_to_string(&file)?.contains(&line)))
+}
+
+#[test]
+fn an_earlier_disk_and_a_lagging_member_wait_for_the_third_over_zab() -> Result<()> {
+    an_earlier_disk_and_a_lagging_member_wait_for_the_third(&Kind::QUORATE)
+}
+
+fn the_ensemble_resumes_when_two_missing_volumes_are_back(kind: &Kind) -> Result<()> {
+    let (mut ensemble, volumes) = (three(kind)?, tempfile::tempdir()?);
+    let volume = |n: usize| volumes.path().join(n.to_string());
+    (0..3).try_for_each(|n| ensemble.kill(n))?;
+    for n in [1, 2] {
+        copy_directory(&ensemble.data_directory(n), &volume(n))?;
+        ensemble.replace_disk(n)?;
+        ensemble.configure(n, "quorate.bootstrap=never");
+    }
+    (0..3).try_for_each(|n| ensemble.start(n))?;
+    for n in [1, 2] {
+        ensemble.wait_for_log(n, "its data directory was empty, and the ensemble has data")?;
+    }
+    for n in [1, 2] {
+        ensemble.kill(n)?;
+        ensemble.replace_disk(n)?;
+        copy_directory(&volume(n), &ensemble.data_directory(n))?;
+    }
+    ensemble.start_all()?;
+    ensemble.all_have(&["/a"])
+}
+
 fn a_restored_member_and_a_lagging_one_wait_for_the_third(kind: &Kind) -> Result<()> {
     let (mut ensemble, copy) = (three(kind)?, tempfile::tempdir()?);
     ensemble.stop(2)?;
     copy_directory(&ensemble.data_directory(2), copy.path())?;
     ensemble.start_all()?;
-    ensemble.all_have(&["/a"])?; // member 2 syncs its record of that start
+    wait_until_the_start_is_stored(&ensemble)?;
     they_wait_for_the_third(ensemble, |ensemble| {
         ensemble.replace_disk(2)?;
         copy_directory(copy.path(), &ensemble.data_directory(2))
@@ -92,11 +136,14 @@ fn a_restored_member_and_a_lagging_one_wait_for_the_third(kind: &Kind) -> Result
 
 fn an_earlier_disk_and_a_lagging_member_wait_for_the_third(kind: &Kind) -> Result<()> {
     let (mut ensemble, volume) = (three(kind)?, tempfile::tempdir()?);
+    if kind.speaks_zookeepers() {
+        wait_for_generation(&ensemble, 1)?;
+    }
     ensemble.stop(2)?;
     copy_directory(&ensemble.data_directory(2), volume.path())?;
     ensemble.replace_disk(2)?;
     ensemble.start_all()?;
-    ensemble.all_have(&["/a"])?;
+    wait_until_the_start_is_stored(&ensemble)?;
     they_wait_for_the_third(ensemble, |ensemble| {
         ensemble.replace_disk(2)?;
         copy_directory(volume.path(), &ensemble.data_directory(2))
@@ -268,4 +315,17 @@ fn a_survivor_starts_a_new_ensemble_over_zab() -> Result<()> {
     ensemble.list(0, &[0, 1, 2]);
     ensemble.start_all()?;
     ensemble.all_have(&["/a", "/b"])
+}
+
+#[test]
+fn a_standalone_server_refuses_the_data_of_an_ensemble() -> Result<()> {
+    let mut ensemble = three(&Kind::QUORATE)?;
+    ensemble.stop(0)?;
+    let data = ensemble.data_directory(0);
+    let mut serve = ours("serve")?;
+    let refused = serve.arg(test_env::free_port().to_string()).arg(&data).output()?;
+    let text = String::from_utf8([refused.stdout, refused.stderr].concat())?;
+    ensure!(!refused.status.success() && text.contains("ensemble of the voters 1,2,3"), "{text}");
+    ensemble.start_all()?;
+    ensemble.all_have(&["/a"])
 }

@@ -10,6 +10,7 @@ use e2e::servers::{Kind, ours};
 on_each_engine!(
     provisional_ensemble_stops_for_a_voter_with_data_and_resumes_without_it,
     founding_is_explicit_and_happens_once,
+    a_single_voter_waits_for_init_too,
 );
 
 const NO_QUORUM: &str = "there is no leader yet";
@@ -63,4 +64,20 @@ fn founding_is_explicit_and_happens_once(kind: &Kind) -> Result<()> {
     (0..3).try_for_each(|n| ensemble.kill(n))?;
     [0, 1].into_iter().try_for_each(|n| ensemble.replace_disk(n))?;
     start_without_a_quorum(&mut ensemble, &[0, 1])
+}
+
+#[test]
+fn a_single_voter_waits_for_init_too_over_zab() -> Result<()> {
+    a_single_voter_waits_for_init_too(&Kind::QUORATE)
+}
+
+fn a_single_voter_waits_for_init_too(kind: &Kind) -> Result<()> {
+    let mut ensemble = prepared(kind, 1)?;
+    ensemble.configure(0, "quorate.bootstrap=never");
+    ensemble.start(0)?;
+    ensemble.wait_for_log(0, NO_QUORUM)?;
+    ensure!(ensemble.leaders().is_empty(), "it has founded an ensemble");
+    let init = ours("init")?.arg(ensemble.write_file(0)?).output()?;
+    ensure!(init.status.success(), "{init:?}");
+    write(&ensemble, 0, "/a")
 }

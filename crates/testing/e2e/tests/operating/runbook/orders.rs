@@ -1,12 +1,14 @@
 //! The procedures that restart every member, in each order that the runbook allows. Writes must
 //! continue while any one member is down, and none may be lost.
 
+use super::scaling::{dynamic, line, reconfig};
 use super::writer::CheckedWriter;
 use super::{prepared, wait_for_voters};
 use crate::on_each_engine;
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
-use e2e::servers::Kind;
+use e2e::operator::wait_until;
+use e2e::servers::{Kind, ours, reference};
 
 on_each_engine!(three_grow_to_five_and_shrink_without_an_outage);
 
@@ -41,6 +43,24 @@ macro_rules! slow_tests {
                     let mut places = places.iter().skip(index).step_by(6);
                     places.try_for_each(|places| super::grow_and_shrink(&$kind, order, *places))
                 })
+            }
+
+            #[test]
+            #[ignore = "slow"]
+            fn changing_a_setting_in_every_order() -> Result<()> {
+                in_every_order(|order, _| super::change_a_setting(&$kind, order))
+            }
+
+            #[test]
+            #[ignore = "slow"]
+            fn reconfiguring_in_every_order() -> Result<()> {
+                in_every_order(|order, _| super::remove_and_add(&$kind, order))
+            }
+
+            #[test]
+            #[ignore = "slow"]
+            fn recovering_in_every_order() -> Result<()> {
+                in_every_order(|order, _| super::recover(&$kind, order))
             }
 
             #[test]
@@ -138,4 +158,103 @@ fn shrink_to_one(kind: &Kind, order: [usize; 3]) -> Result<()> {
     [1, 2].into_iter().try_for_each(|n| ensemble.stop(n))?;
     writer.wait_for_write("by the last voter")?;
     writer.check(&ensemble)
+}
+
+/// A rolling restart in which `can-stop` alone decides when the next member stops.
+fn change_a_setting(kind: &Kind, order: [usize; 3]) -> Result<()> {
+    let mut ensemble = prepared(kind, 3)?;
+    ensemble.start_all()?;
+    let writer = CheckedWriter::start(&ensemble);
+    let servers = Vec::from_iter(ensemble.addresses().iter().map(ToString::to_string)).join(",");
+    for n in order {
+        let mut can_stop = ours("ensemble")?;
+        can_stop.args(["can-stop", &(n + 1).to_string(), "--wait", "--timeout", "60"]);
+        let answer = can_stop.args(["--server", &servers]).output()?;
+        ensure!(answer.status.success(), "{answer:?}");
+        ensemble.stop(n)?;
+        writer.wait_for_write(&format!("while member {} is down", n + 1))?;
+        ensemble.configure(n, "enforceQuota=true");
+        ensemble.start(n)?;
+    }
+    ensemble.wait_for_all()?;
+    wait_until("none differs", || Ok(ensemble.metric(0, "differing_settings_count")? == "0"))?;
+    writer.check(&ensemble)
+}
+
+/// Removes each member with `reconfig`, and adds it again with a new disk.
+fn remove_and_add(kind: &Kind, order: [usize; 3]) -> Result<()> {
+    let mut ensemble = dynamic(kind, 3)?;
+    ensemble.start_all()?;
+    let writer = CheckedWriter::start(&ensemble);
+    for n in order {
+        reconfig(&ensemble, ["-remove", &(n + 1).to_string()])?;
+        ensemble.stop(n)?;
+        writer.wait_for_write(&format!("without member {}", n + 1))?;
+        ensemble.replace_disk(n)?;
+        ensemble.configure(n, "quorate.bootstrap=never");
+        ensemble.start(n)?;
+        reconfig(&ensemble, ["-add", &line(&ensemble, n)])?;
+        ensemble.wait_for_all()?;
+        wait_for_voters(&ensemble, &[1, 2, 3])?;
+    }
+    writer.check(&ensemble)
+}
+
+/// Recovers from the first member, and then starts the others in their order.
+fn recover(kind: &Kind, [survivor, second, third]: [usize; 3]) -> Result<()> {
+    let mut ensemble = prepared(kind, 3)?;
+    ensemble.start_all()?;
+    let writer = CheckedWriter::start(&ensemble);
+    // The survivor is part of every quorum from now on, so the recovery may lose nothing.
+    ensemble.kill(third)?;
+    writer.wait_for_write("without the third member")?;
+    [second, survivor].into_iter().try_for_each(|n| ensemble.kill(n))?;
+    (0..3).for_each(|n| ensemble.configure(n, "quorate.bootstrap=never"));
+    let is_zab = kind.speaks_zookeepers();
+    if is_zab {
+        ensemble.list(survivor, &[survivor]);
+    } else {
+        ensemble.configure(survivor, &format!("engine={kind}"));
+    }
+    let done = ours("recover")?.arg(ensemble.write_file(survivor)?).arg("--yes").output()?;
+    ensure!(done.status.success(), "{done:?}");
+    ensemble.start(survivor)?;
+    for n in [second, third] {
+        writer.wait_for_write("after the recovery")?;
+        ensemble.replace_disk(n)?;
+        ensemble.start(n)?;
+    }
+    if is_zab {
+        ensemble.list(survivor, &[0, 1, 2]);
+        ensemble.restart(survivor)?;
+    }
+    wait_for_voters(&ensemble, &[1, 2, 3])?;
+    ensemble.wait_for_all()?;
+    ensemble.stop(survivor)?;
+    writer.wait_for_write("without the survivor")?;
+    writer.check(&ensemble)
+}
+
+/// Replaces ZooKeeper, rolls back, replaces a disk under ZooKeeper, and replaces ZooKeeper again.
+#[test]
+#[ignore = "needs ZooKeeper; slow"]
+fn replacing_zookeeper_in_every_order() -> Result<()> {
+    in_every_order(|order, _| {
+        let mut ensemble = prepared(&reference(), 3)?;
+        ensemble.start_all()?;
+        let writer = CheckedWriter::start(&ensemble);
+        let replace = |ensemble: &mut Ensemble, kind: Kind| {
+            for n in order {
+                ensemble.stop(n)?;
+                ensemble.start_as(n, kind.clone())?;
+                ensemble.wait_for_all()?;
+                writer.wait_for_write(&format!("after member {} is {kind}", n + 1))?;
+            }
+            writer.check(ensemble)
+        };
+        replace(&mut ensemble, Kind::QUORATE)?;
+        replace(&mut ensemble, reference())?;
+        roll(&mut ensemble, &writer, &order[1..2], |ensemble, n| ensemble.replace_disk(n))?;
+        replace(&mut ensemble, Kind::QUORATE)
+    })
 }

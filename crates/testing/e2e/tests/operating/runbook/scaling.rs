@@ -20,6 +20,11 @@ fn a_removed_member_is_added_again_over_zab() -> Result<()> {
     a_removed_member_is_added_again(&Kind::QUORATE)
 }
 
+#[test]
+fn enabling_reconfig_again_keeps_the_members_of_the_files_over_zab() -> Result<()> {
+    enabling_reconfig_again_keeps_the_members_of_the_files(&Kind::QUORATE)
+}
+
 fn one_grows_to_three(kind: &Kind) -> Result<()> {
     let mut ensemble = prepared(kind, 3)?;
     ensemble.list(0, &[0]);
@@ -147,7 +152,7 @@ fn enabling_reconfig_again_keeps_the_members_of_the_files(kind: &Kind) -> Result
 }
 
 /// An ensemble that any client may reconfigure.
-fn dynamic(kind: &Kind, size: usize) -> Result<Ensemble> {
+pub(super) fn dynamic(kind: &Kind, size: usize) -> Result<Ensemble> {
     let mut ensemble = prepared(kind, size)?;
     for n in 0..size {
         ["reconfigEnabled=true", "skipACL=yes"].iter().for_each(|line| ensemble.configure(n, line));
@@ -156,15 +161,16 @@ fn dynamic(kind: &Kind, size: usize) -> Result<Ensemble> {
 }
 
 /// The server line of a member, with its client port.
-fn line(ensemble: &Ensemble, n: usize) -> String {
+pub(super) fn line(ensemble: &Ensemble, n: usize) -> String {
     format!("{};{}", ensemble.server_line(n), ensemble.address(n))
 }
 
 fn try_reconfig(ensemble: &Ensemble, words: [&str; 2]) -> Result<bool> {
-    let server = ensemble.address(0).to_string();
+    let serving = ensemble.leader().unwrap_or(0);
+    let server = ensemble.address(serving).to_string();
     Ok(ours("shell")?.args(["-server", &server, "reconfig"]).args(words).output()?.status.success())
 }
 
-fn reconfig(ensemble: &Ensemble, words: [&str; 2]) -> Result<()> {
+pub(super) fn reconfig(ensemble: &Ensemble, words: [&str; 2]) -> Result<()> {
     wait_until("reconfig succeeds", || try_reconfig(ensemble, words))
 }

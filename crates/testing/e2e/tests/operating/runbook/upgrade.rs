@@ -1,7 +1,7 @@
-//! A rolling upgrade from the previous release, under load.
+//! A rolling upgrade from earlier releases, under load.
 
 use super::prepared;
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
 use e2e::operator::wait_until;
 use e2e::servers::{Kind, cache};
@@ -11,18 +11,28 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 #[test]
 #[ignore = "needs the previous release"]
-fn no_write_is_lost_in_a_rolling_upgrade() -> Result<()> {
+fn no_write_is_lost_in_a_rolling_upgrade_from_7b95caa() -> Result<()> {
+    upgrade_each_engine("7b95caa")
+}
+
+#[test]
+#[ignore = "needs the previous release"]
+fn no_write_is_lost_in_a_rolling_upgrade_from_19ecdff3() -> Result<()> {
+    upgrade_each_engine("19ecdff3")
+}
+
+fn upgrade_each_engine(release: &str) -> Result<()> {
     for kind in [Kind::QUORATE, Kind::RAFT, Kind::PAXOS, Kind::TOTEM] {
         for order in [[0, 1, 2], [2, 1, 0]] {
-            upgrade(&kind, order).map_err(|error| error.context(format!("{kind}, {order:?}")))?;
+            upgrade(&kind, release, order).with_context(|| format!("{kind}, {order:?}"))?;
         }
     }
     Ok(())
 }
 
-fn upgrade(kind: &Kind, order: [usize; 3]) -> Result<()> {
+fn upgrade(kind: &Kind, release: &str, order: [usize; 3]) -> Result<()> {
     let mut ensemble = prepared(kind, 3)?;
-    let previous = cache()?.join("previous-release/quorate");
+    let previous = cache()?.join(format!("releases/{release}/quorate"));
     (0..3).for_each(|n| ensemble.set_binary(n, Some(previous.clone())));
     ensemble.start_all()?;
     let (acknowledged, stop) = (Mutex::new(Vec::new()), AtomicBool::new(false));
