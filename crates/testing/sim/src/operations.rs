@@ -4,7 +4,7 @@
 use crate::ensemble::Ensemble;
 use crate::ensemble_faults::FaultStep;
 use crate::events::{Event, Step, World};
-use crate::site::WALL_AT_START;
+use crate::site::{Site, WALL_AT_START};
 use base::Time;
 use sim_kit::Fault;
 use sim_kit::Simulation;
@@ -81,9 +81,17 @@ impl World {
     pub(crate) fn open_firewall_to_leader(&mut self, member: usize) {
         let site = &self.sites[member];
         let is_preferred = |ensemble: &Ensemble| ensemble.preferred == Some(site.node);
-        if site.can_dial.is_none() && self.options.ensemble.as_ref().is_some_and(is_preferred) {
-            let leader = self.leader().map(|leader| self.sites[leader].node.0);
-            self.sites[member].can_dial = leader.map(|id| format!("10.0.0.{id}:"));
+        let applies = self.now < site.cannot_dial_until
+            && self.options.ensemble.as_ref().is_some_and(is_preferred);
+        if applies && let Some(leader) = self.leader().filter(|leader| *leader != member) {
+            let host = |site: &Site| Some(format!("10.0.0.{}:", site.node.0));
+            let before = self.sites.iter().position(|other| host(other) == site.can_dial);
+            self.sites[member].can_dial = host(&self.sites[leader]);
+            // Otherwise the voter would gain a connection with each leader, and soon have a quorum.
+            if let Some(before) = before.filter(|before| *before != leader) {
+                self.net.break_between(self.now, [member, before], &mut self.rng);
+                self.plan_net();
+            }
         }
     }
 
