@@ -273,9 +273,10 @@ def small_operations(client: Client) -> None:
     requests = [wire.multi([wire.set_data(path, b"")] * 25_000)] * 3
 
     def flood(session: Session) -> list[str]:
+        outcomes: list[str] = []
         with client.tolerant():
-            return list(session.pipeline(requests, len(requests)))
-        return []
+            outcomes.extend(session.pipeline(requests, len(requests)))
+        return outcomes
 
     sessions = client.connect_many(range(45))
     with concurrent.futures.ThreadPoolExecutor(len(sessions)) as pool:
