@@ -36,15 +36,19 @@ impl Ensemble {
     }
 
     /// Records a configuration that may be committed next. If it is not later than the committed
-    /// one, `next` is cleared.
+    /// one, or the lists in force have replaced it, `next` is cleared.
     pub(crate) fn see(&mut self, next: Membership) {
-        self.next = Some(next).filter(|next| next.version() > self.committed.version());
+        self.next = Some(next).filter(|next| self.is_later(next));
+    }
+
+    fn is_later(&self, membership: &Membership) -> bool {
+        membership.version() > self.committed.version() && !self.in_force.has_replaced(membership)
     }
 
     /// Makes `membership` the committed configuration if it is later than the current one. Returns
     /// whether the committed configuration changed.
     pub(crate) fn activate(&mut self, membership: Membership) -> bool {
-        if membership.version() <= self.committed.version() {
+        if !self.is_later(&membership) {
             return false;
         }
         self.next.take_if(|next| next.version() <= membership.version());
@@ -75,6 +79,7 @@ impl Ensemble {
     pub(crate) fn set_in_force(&mut self, in_force: InForce) {
         let differs = |list: &&Voters| Voters::of(&self.committed).as_ref() != Some(*list);
         self.earlier = in_force.lists.iter().filter(differs).cloned().collect();
+        self.next.take_if(|next| in_force.has_replaced(next));
         self.in_force = in_force;
     }
 

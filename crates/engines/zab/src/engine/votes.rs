@@ -153,7 +153,7 @@ impl Zab {
 
     /// During an election, adopts a later configuration that another member reports as committed.
     /// Deviation: this member ignores a configuration that is older than the one in its service's
-    /// state, or than the voters in force. Otherwise a removed member that starts with configuration version 0 could adopt an
+    /// state. Otherwise a removed member that starts with configuration version 0 could adopt an
     /// outdated configuration from a member that missed the reconfiguration. These two members
     /// could then elect a leader under the outdated configuration.
     fn adopt(&mut self, text: &str, now: Time, out: &mut Vec<Output>) {
@@ -161,8 +161,7 @@ impl Zab {
             return;
         }
         let Some(membership) = self.core.parse_configuration(text) else { return };
-        let is_replaced = self.core.ensemble.in_force().has_replaced(&membership);
-        if is_replaced || membership.version() < self.core.shown_configuration {
+        if membership.version() < self.core.shown_configuration {
             return;
         }
         let changed = !self.core.ensemble.committed.has_same_members(&membership);

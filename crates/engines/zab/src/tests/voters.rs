@@ -243,6 +243,22 @@ fn switching_reconfig_on_again_does_not_revive_an_old_dynamic_file() {
     cluster.elect();
 }
 
+/// The leader had proposed the configuration when all members stopped, and its file is still there.
+#[test]
+fn switching_reconfig_on_again_does_not_revive_a_proposed_configuration() {
+    let mut cluster = reconfigured(2, 3);
+    [1, 3].into_iter().for_each(|id| cluster.hold_disk(id));
+    cluster.reconfigure(2, &ensemble_text(2, 1));
+    for reconfig in [false, true] {
+        cluster.setup.reconfig = reconfig;
+        (1..=3).for_each(|id| cluster.crash(id));
+        assert_eq!(cluster.start_and_elect(&[1, 2, 3]), if reconfig { 3 } else { 2 });
+        cluster.settle();
+    }
+    cluster.crash(1);
+    cluster.elect();
+}
+
 /// ZooKeeper and earlier releases do not update the stored voters.
 #[test]
 fn a_reconfiguration_during_a_rollback_replaces_the_stored_voters() {
