@@ -144,8 +144,9 @@ impl LogBacklog {
     }
 }
 
-/// The memory of a loaded entry apart from its bytes.
-const ENTRY_OVERHEAD: u64 = 128;
+/// The memory of a loaded entry apart from its bytes, including the engine's queues, which grow by
+/// doubling, and its delivery.
+const ENTRY_OVERHEAD: u64 = 384;
 /// The most by which the slots that a start loads are overestimated, apart from one slot.
 const SAMPLE_BYTES: u64 = 256 << 10;
 /// A failed snapshot may have cost much work, and logs an error.

@@ -139,7 +139,7 @@ impl<S: Shared> Member<S> {
         let Start { replayed, accepted_epoch, current_epoch, recent, is_lost, log } = start;
         let keeper = Keeper::new(Arc::clone(&config.keeper), wall);
         let logged = settings::last_logged(&log);
-        let (backlog, recovered_end) = (limits::backlog_of(&log), RecoveredEnd::of(&log));
+        let (slots, recovered_end) = (log.slots.clone(), RecoveredEnd::of(&log));
         let mut engine_out = Vec::new();
         let engine = shared.read(|tree| {
             config.engine.start(Beginning {
@@ -155,7 +155,7 @@ impl<S: Shared> Member<S> {
                 out: &mut engine_out,
             })
         })?;
-        let order = engine.order();
+        let (order, backlog) = (engine.order(), limits::backlog_of(slots, &*engine));
         if order == Order::Requests {
             // Replaying requests over a fuzzy snapshot would give different results.
             shared.write(|tree, _, _| tree.walk_exactly());

@@ -2,8 +2,9 @@
 
 use super::Member;
 use crate::backlog::LogBacklog;
+use crate::engines::MemberEngine;
 use crate::shared::Shared;
-use broadcast::Log;
+use broadcast::Slot;
 use keeper::WriteLimits;
 
 impl<S: Shared> Member<S> {
@@ -38,11 +39,11 @@ impl<S: Shared> Member<S> {
     }
 }
 
-/// The backlog of a member that starts with this log.
-pub(super) fn backlog_of(log: &Log) -> LogBacklog {
+/// The backlog of a member that starts with these slots.
+pub(super) fn backlog_of(slots: Vec<Slot>, engine: &dyn MemberEngine) -> LogBacklog {
     let mut backlog = LogBacklog::new();
-    for slot in &log.slots {
-        backlog.logged(slot.body.len() as u64);
+    for slot in slots {
+        engine.each_item(&slot, &mut |_, item| backlog.logged(item.len() as u64));
         backlog.slot_logged(slot.index);
     }
     backlog

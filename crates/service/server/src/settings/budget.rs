@@ -37,9 +37,10 @@ impl Settings {
     }
 
     /// How much log a member may have to load or replay at its next start. A starting member has no
-    /// clients, so it can use their shares.
+    /// clients, so it can use their shares, but the program itself needs a part of a small budget.
     pub(crate) fn startup_log_bytes(&self) -> usize {
-        self.memory.log() + self.memory.watches()
+        let shares = self.memory.log() + self.memory.watches();
+        shares - PROGRAM_BYTES.min(shares / 2)
     }
 
     /// The member's configuration. If the server removes old logs itself, it takes snapshots so
@@ -75,6 +76,8 @@ const EPHEMERAL_BYTES_MAX: usize = 32 << 20;
 const EXTRA_WORK_BYTES_MAX: usize = 32 << 20;
 /// Even on a tiny disk, this much is logged between two snapshots.
 const LOG_BYTES_MIN: u64 = 4 << 20;
+/// About half of what an idle server needs. The rest comes from the share that is not assigned.
+const PROGRAM_BYTES: usize = 12 << 20;
 const RECENT_BYTES_MAX: usize = 64 << 20;
 
 #[cfg(test)]
