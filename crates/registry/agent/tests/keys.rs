@@ -63,16 +63,16 @@ async fn a_lock_has_one_holder_and_is_released_when_its_agent_leaves() {
     assert_eq!(good(&b, "PUT", &yours, "b").await, "false");
 
     let (head, _) = ask(&b, "GET", "/v1/kv/l", "").await;
+    let begin = Instant::now();
     a.leave().await;
     let waiting = format!("/v1/kv/l?wait=20s&index={}", index(&head));
     let freed = good(&b, "GET", &waiting, "").await;
     assert!(!freed.contains("Session"), "{freed}");
-    let begin = Instant::now();
     while good(&b, "PUT", &yours, "b").await == "false" {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let took = begin.elapsed();
-    assert!((500..5000).contains(&took.as_millis()), "the delay took {took:?}");
+    assert!((900..6000).contains(&took.as_millis()), "the delay took {took:?}");
     let (head, _) = ask(&b, "PUT", &format!("/v1/session/renew/{first}"), "").await;
     assert!(head.starts_with("HTTP/1.1 404"), "{head}");
 }
