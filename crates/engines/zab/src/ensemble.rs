@@ -95,6 +95,7 @@ impl Ensemble {
 
     /// Whether `members` are a quorum of every list in force that differs from the committed
     /// configuration.
+    #[inline]
     pub(crate) fn is_earlier_quorum(&self, members: &SortedSet<NodeId>) -> bool {
         self.earlier.iter().all(|list| list.is_quorum(members))
     }

@@ -96,6 +96,7 @@ impl Core {
     }
 
     /// Whether a new generation has become durable since the last call, and must be announced.
+    #[inline]
     pub(crate) fn has_new_generation(&mut self) -> bool {
         let disks = &mut self.disks;
         let is_new = disks.durable != disks.stored.own

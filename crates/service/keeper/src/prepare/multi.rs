@@ -196,13 +196,19 @@ pub(crate) fn pending_memory(op: OpCode, body: &[u8]) -> usize {
 
 #[inline(never)]
 fn memory_of_operations(body: &[u8]) -> usize {
-    let mut ops = MultiIter::new(Reader::new(body));
-    let next = || SubRequest::decode(ops.next_op().ok()??, &mut ops.reader).ok();
-    std::iter::from_fn(next).skip(OPERATIONS_FREE).count() * OPERATION_MEMORY
+    let (mut ops, mut count) = (MultiIter::new(Reader::new(body)), 0);
+    // Stop as soon as the rest is too short to hold operations that count.
+    while count + ops.reader.rest().len() / OPERATION_SIZE_MIN > OPERATIONS_FREE
+        && let Ok(Some(number)) = ops.next_op()
+        && SubRequest::decode(number, &mut ops.reader).is_ok()
+    {
+        count += 1;
+    }
+    count.saturating_sub(OPERATIONS_FREE) * OPERATION_MEMORY
 }
 
 /// The operations of a multi that are not counted, so that ordinary multis need not be decoded.
-const OPERATIONS_FREE: usize = 64;
+const OPERATIONS_FREE: usize = 96;
 /// The encoded size of a delete with the shortest path.
 const OPERATION_SIZE_MIN: usize = 19;
 /// An operation makes one or two changes of 176 bytes each, in a queue that grows by doubling.

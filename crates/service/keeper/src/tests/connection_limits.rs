@@ -170,7 +170,7 @@ fn writes_in_flight_are_limited_by_their_size_with_identities() {
 fn the_operations_of_a_large_multi_count_in_flight() {
     let mut fixture = Fixture::new();
     let a = limited(&mut fixture, |limits| limits.in_flight_bytes = 100_000);
-    let creates = [("/n", 2); 200];
+    let creates = [("/n", 2); 230];
     (0..10).for_each(|xid| fixture.send(a, request(xid, OpCode::Multi, multi(&creates))));
     assert_eq!(fixture.pending(), 2, "each has 10 kB, and its changes take 50 kB");
 }
