@@ -268,9 +268,7 @@ def large_writes(client: Client) -> None:
 
 def small_operations(client: Client) -> None:
     """Many connections send multis whose changes take far more memory than the requests."""
-    path = client.new_paths(1)[0]
-    client.run(client.connect(LEADER), [wire.create(path)])
-    requests = [wire.multi([wire.set_data(path, b"")] * 25_000)] * 3
+    requests = [wire.multi([wire.set_data(ROOT, b"")] * 30_000)] * 3
 
     def flood(session: Session) -> list[str]:
         outcomes: list[str] = []
@@ -373,7 +371,7 @@ KINDS = {
     "identities": Kind(writes_with_identities),
     "expanding-acl": Kind(expanding_acl),
     "large-writes": Kind(large_writes, create_large_znode),
-    "small-operations": Kind(small_operations, lambda client: create_small_znodes(client, 900_000)),
+    "small-operations": Kind(small_operations, lambda client: create_small_znodes(client, 800_000)),
     "partial-frames": Kind(partial_frames),
     # Time.
     "abandoned-sessions": Kind(abandoned_sessions),
