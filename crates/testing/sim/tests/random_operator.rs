@@ -1,8 +1,11 @@
 //! Ensembles whose operator ignores the runbook.
 
 use crate::campaign;
+use base::Time;
 use broadcast::EngineKind;
-use sim::{Fault, members_over};
+use sim::{Engine, Fault, members_over};
+use sim_kit::strikes::Strike;
+use std::time::Duration;
 
 fn keeps_one_history(engine: EngineKind) {
     let reached = campaign(0..60, 20, |seed| members_over(engine, seed).with_random_operator(seed));
@@ -33,4 +36,29 @@ fn paxos_keeps_one_history() {
 #[ignore = "long"]
 fn totem_keeps_one_history() {
     keeps_one_history(EngineKind::Totem);
+}
+
+/// An isolated leader logs writes that never commit. For a moment after the next election, it has
+/// more transactions than the members that hold the committed ones.
+#[test]
+#[ignore = "long"]
+fn a_deposed_leader_ranks_below_its_successor() {
+    let reached = campaign(0..40, 20, |seed| {
+        let mut options = members_over(EngineKind::Raft, seed).with_random_operator(seed);
+        (options.duration, options.think) = (Duration::from_secs(4), Duration::from_millis(50));
+        (options.clients, options.window) = (6, 16);
+        let isolated = Time::ZERO + options.duration / 2;
+        if let Some(ensemble) = &mut options.ensemble
+            && let Engine::Raft(limits) = &ensemble.engine
+        {
+            // The simulator ranks the survivors before each action of the operator.
+            let ranked = isolated + limits.election_timeout * (10 + seed as u32 % 8) / 8;
+            ensemble.strikes = vec![
+                Strike { at: isolated, fault: Fault::IsolateLeader, seed },
+                Strike { at: ranked, fault: Fault::MissingVolumes, seed },
+            ];
+        }
+        options
+    });
+    assert!(reached.ranked_survivors >= 5, "{reached}");
 }
