@@ -44,7 +44,12 @@ impl World {
             Phase::Open(link) => self.client_asks(index, link, settling),
             Phase::Connecting(_) | Phase::Away => {}
         }
-        let pause = self.around(self.options.think).max(Duration::from_micros(50));
+        let mut pause = self.around(self.options.think).max(Duration::from_micros(50));
+        let client = &self.clients[index];
+        if settling && !client.timeout.is_zero() {
+            // A client that pings too late loses one session after another, and the run never ends.
+            pause = pause.min(client.timeout / 4);
+        }
         self.schedule(pause, Event::Client { client: index });
         Ok(())
     }
