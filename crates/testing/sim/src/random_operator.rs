@@ -164,12 +164,15 @@ impl World {
             site.serves() && relations.is_some_and(|relations| relations.votes)
         };
         let is_whole = self.whole().len() == self.sites.len() && self.sites.iter().all(votes);
-        let is_latest = |leader: &usize| {
-            let (own, mut all) = (&self.sites[*leader], self.sites.iter());
+        let is_latest = |member: &usize| {
+            let (own, mut all) = (&self.sites[*member], self.sites.iter());
             own.holds(&self.ledger, self.ledger.decided())
                 && all.all(|site| site.epochs.held.0 <= own.epochs.held.0)
         };
-        let Some(survivor) = self.leader().filter(is_latest).filter(|_| is_whole) else {
+        // Totem has no leader, so any of its members may be the survivor.
+        let may_lead = |member: &usize| self.options.is_totem() || self.leader() == Some(*member);
+        let survivor = (0..self.sites.len()).filter(may_lead).find(is_latest);
+        let Some(survivor) = survivor.filter(|_| is_whole) else {
             return false;
         };
         for member in 0..self.sites.len() {
