@@ -20,11 +20,11 @@ pub(crate) enum Phase {
     Done,
 }
 
-/// The core's progress through the entries that were decided before the faults ended.
+/// The core's progress through the entries that were logged before the faults ended.
 ///
 /// These entries are the backlog. A member that is not needed for any quorum can lag by any number
 /// of entries, and the further it lags, the longer it takes to catch up. So the time limit restarts
-/// whenever the slowest member applies more of the backlog. Entries decided later do not restart
+/// whenever the slowest member applies more of the backlog. Entries logged later do not restart
 /// the limit, so the total wait is finite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Progress {
@@ -46,14 +46,20 @@ pub(crate) struct Probe {
 }
 
 impl World {
+    /// The progress of a healing that begins now.
+    fn no_progress(&self) -> Progress {
+        let logged = self.members.iter().map(|member| member.host.disk.live.tip().0);
+        let backlog = logged.fold(self.judge.zxid_of(self.judge.frontier()), Zxid::max);
+        Progress { backlog, applied: Zxid::ZERO, since: self.now }
+    }
+
     /// Ends all faults of the core, and partitions the other members from it.
     pub(crate) fn heal(&mut self) -> Step {
         (0..self.members.len()).try_for_each(|member| self.return_address(member))?;
         let core = self.choose_core();
         let probe = |member, reads| Probe { member, reads, id: 0, asked: None };
         let probes = core.iter().flat_map(|m| [probe(*m, false), probe(*m, true)]).collect();
-        let backlog = self.judge.zxid_of(self.judge.frontier());
-        let progress = Progress { backlog, applied: Zxid::ZERO, since: self.now };
+        let progress = self.no_progress();
         self.phase = Phase::Healing { progress, core: core.clone(), probes };
         self.note(0, &format!("heals {core:?}"));
         self.net.unblock_all();
@@ -265,9 +271,7 @@ impl World {
             && was_slow
             && !std::mem::replace(&mut self.has_healed_again, true)
         {
-            let backlog = self.judge.zxid_of(self.judge.frontier());
-            let progress = Progress { backlog, applied: Zxid::ZERO, since: self.now };
-            return self.poll_healing(progress, core, Vec::new());
+            return self.poll_healing(self.no_progress(), core, Vec::new());
         }
         // Partitioned members may keep looking for their peers, so only the core has to be quiet.
         let sent = self.frames(&core) - frames;
