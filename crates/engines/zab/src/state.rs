@@ -61,10 +61,11 @@ impl EnsembleState {
         Some(state)
     }
 
-    /// The members that vote in a list in force; empty if the member has never served.
+    /// The members that vote in a list in force, by id; empty if the member has never served.
     #[must_use]
-    pub fn voters(&self) -> SortedSet<NodeId> {
-        self.voters.lists.iter().flat_map(Voters::ids).collect()
+    pub fn voters(&self) -> Vec<NodeId> {
+        let ids: SortedSet<NodeId> = self.voters.lists.iter().flat_map(Voters::ids).collect();
+        ids.iter().copied().collect()
     }
 }
 
