@@ -286,7 +286,7 @@ impl Admission {
         if self.is_newcomer && is_founder {
             self.readmit(effects);
         }
-        let knows_origin = !peer.is_lost && theirs.stage != Stage::Empty && !peer.origin.is_empty();
+        let knows_origin = peer.votes() && !peer.origin.is_empty();
         if self.is_lost && self.origin.is_empty() && knows_origin {
             (self.origin, self.is_origin_new, self.is_changed) = (peer.origin.clone(), true, true);
         }

@@ -6,7 +6,7 @@
 use crate::admission::{Provisional, StartTable};
 use crate::configuration::Configuration;
 use crate::frames::{self, HEADER, bytes, flags, frame, put_bytes, put_words, short_word, words};
-use crate::identity::Identity;
+use crate::identity::{Identity, Stage};
 use base::NodeId;
 use bytes::{BufMut, Bytes};
 use sorted::SortedSet;
@@ -170,6 +170,11 @@ impl Control {
 }
 
 impl Introduction {
+    /// Whether the sender belongs to an ensemble and has not lost its vote.
+    pub(crate) fn votes(&self) -> bool {
+        !self.is_lost && self.identity.stage != Stage::Empty
+    }
+
     fn put(&self, out: &mut Vec<u8>) {
         out.put_slice(&[INTRODUCTION, u8::from(self.is_lost) | u8::from(self.file.is_some()) << 1]);
         self.identity.put(out);

@@ -31,7 +31,8 @@ use std::fmt;
 pub const ENSEMBLE_STATE: &str = "ensembleState";
 
 /// The voters under which a member last served, whether its ensemble is provisional, where its
-/// recent epochs began, and which disks it has seen. The default is the state of a member that has stored none.
+/// recent epochs began, and which disks it has seen. The default is the state of a member that
+/// has stored none.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct EnsembleState {
     pub(crate) voters: InForce,

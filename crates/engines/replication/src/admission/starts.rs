@@ -74,10 +74,10 @@ impl Admission {
         let theirs = peer.shared.iter().filter(|_| is_member).flat_map(|shared| shared.starts);
         let own = slot(self.me);
         let others = theirs.enumerate().filter(|(place, _)| *place != own);
-        for (place, start) in others.chain(votes(peer).then_some((slot(from), peer.start))) {
+        for (place, start) in others.chain(peer.votes().then_some((slot(from), peer.start))) {
             self.record_start(place, start, effects);
         }
-        self.starts.has_unrecorded |= !votes(peer);
+        self.starts.has_unrecorded |= !peer.votes();
     }
 
     /// Records the starts of the peers without a vote, if those could now be readmitted.
@@ -88,13 +88,13 @@ impl Admission {
         effects: &mut Effects<'_>,
     ) {
         let has_vote = |node| match peers.get(&node) {
-            Some(peer) => votes(peer),
+            Some(peer) => peer.votes(),
             None => node == self.me && self.votes(),
         };
         // With two voters or a write quorum, fewer than a majority may suffice for a readmission.
         let may_readmit = members.is_quorum(has_vote)
             || self.votes() && (members.voters().count() <= 2 || self.write_quorum != 0);
-        let lost = || peers.iter().filter(|(_, peer)| !votes(peer));
+        let lost = || peers.iter().filter(|(_, peer)| !peer.votes());
         if may_readmit && self.disk.is_some() {
             lost().for_each(|(node, peer)| self.record_start(slot(*node), peer.start, effects));
         }
@@ -108,10 +108,6 @@ impl Admission {
             effects.journal.persist(registers::record(SEEN[place], start), effects.out);
         }
     }
-}
-
-fn votes(peer: &Introduction) -> bool {
-    !peer.is_lost && peer.identity.stage != Stage::Empty
 }
 
 impl Starts {

@@ -44,7 +44,7 @@ impl Links {
     #[must_use]
     pub fn peer_votes(&self, id: LinkId) -> Option<bool> {
         let peer = self.links.get(&id)?.peer.as_ref()?;
-        Some(!peer.is_lost && peer.identity.stage != identity::Stage::Empty)
+        Some(peer.votes())
     }
 
     /// The connected servers that run with this ensemble's identity, but are not among `members`.
