@@ -173,10 +173,13 @@ impl Looking {
                 }
                 let abstains = self.empty.abstains(core);
                 let (me, settled) = (core.me, self.heard_settled(core, from, heard));
-                // The other members may have elected this member without knowing that the
-                // configuration files conflict.
-                let may_lead = |decided: &Decided| {
-                    decided.vote.leader != me || !self.could_split(core, mesh, &decided.supporters)
+                // The other members may have elected this member without knowing that it has lost
+                // entries, or that the configuration files conflict.
+                let may_lead = |Decided { vote, supporters }: &Decided| {
+                    vote.leader != me
+                        || !(abstains
+                            || overstates_own_history(core, vote)
+                            || self.could_split(core, mesh, supporters))
                 };
                 let may_found = |Decided { vote, supporters }: &Decided| {
                     core.may_found((vote.epoch, vote.zxid), supporters)
@@ -357,7 +360,10 @@ impl Looking {
         let Vote { epoch, zxid, .. } = self.proposal;
         let is_quorum = core.ensemble.decides(supporters)
             || (epoch > core.current_epoch && core.ensemble.is_configured_quorum(supporters));
-        is_quorum && self.proposal != Vote::NONE && core.may_found((epoch, zxid), supporters)
+        is_quorum
+            && self.proposal != Vote::NONE
+            && !overstates_own_history(core, &self.proposal)
+            && core.may_found((epoch, zxid), supporters)
     }
 
     /// Whether members with a different configuration file have a leader other than the proposed
@@ -386,6 +392,13 @@ fn may_win(core: &Core, vote: &Vote) -> bool {
         return false;
     }
     core.ensemble.is_voter(vote.leader) && (vote.leader != core.me || Vote::own(core) != Vote::NONE)
+}
+
+/// Whether a vote for this member names a later history than it has. The member cast that vote
+/// before a restart on another disk, and must not lead with it, because no voter has compared its
+/// present history. The voters that hold the vote fail to connect, and begin a new round.
+fn overstates_own_history(core: &Core, vote: &Vote) -> bool {
+    vote.leader == core.me && (vote.epoch, vote.zxid) > core.standing()
 }
 
 /// Once the retransmission interval reaches this value, the election has lasted for seconds, and

@@ -276,14 +276,24 @@ fn election_ends_immediately_when_all_reachable_voters_agree() {
     assert_eq!(cluster.leader(), Some(2), "3 refuses connections");
 }
 
-/// Members 1 and 3 still send the votes that they cast for member 2 before it lost its disk.
 #[test]
 fn member_with_lost_disk_is_not_elected_by_stale_votes() {
+    assert_not_elected_by_stale_votes(|cluster| cluster.lose_disk(2));
+}
+
+#[test]
+fn member_with_an_earlier_history_is_not_elected_by_stale_votes() {
+    assert_not_elected_by_stale_votes(|cluster| cluster.crash(2));
+    assert_not_elected_by_stale_votes(|cluster| cluster.replace_disk(2));
+}
+
+/// Members 1 and 3 still send the votes that they cast for member 2 before it lost entries.
+fn assert_not_elected_by_stale_votes(stop: fn(&mut Cluster)) {
     let mut cluster = Cluster::of(3);
     cluster.run(ms(10));
     cluster.crash(1);
     cluster.crash(3);
-    cluster.lose_disk(2);
+    stop(&mut cluster);
     cluster.restart(2);
     for id in [1, 3] {
         cluster.play(id);
