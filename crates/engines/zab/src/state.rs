@@ -68,6 +68,15 @@ impl EnsembleState {
         let ids: SortedSet<NodeId> = self.voters.lists.iter().flat_map(Voters::ids).collect();
         ids.iter().copied().collect()
     }
+
+    /// The latest generation of a member's disk that this state knows of, whether that member has
+    /// written the state or is a peer; 0 if it knows of none.
+    #[must_use]
+    pub fn generation(&self, of: NodeId) -> u64 {
+        let Generations { own, seen } = &self.generations;
+        let own = own.filter(|(owner, _)| *owner == of).map(|(_, generation)| generation);
+        own.or_else(|| seen.get(&of).copied()).unwrap_or(0)
+    }
 }
 
 impl fmt::Display for EnsembleState {

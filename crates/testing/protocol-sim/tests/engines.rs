@@ -89,6 +89,13 @@ fn state_that_cannot_be_rolled_back_is_replaced() {
     assert!(report.violation.is_none(), "{}", explain(&report, &simulate::<ZabSubject>));
 }
 
+/// The leader restarts on an old copy, while a voter still holds the vote for its former history.
+#[test]
+fn an_old_copy_does_not_lead_by_stale_votes() {
+    let report = run_seed::<ZabSubject>(8_100_088);
+    assert!(report.violation.is_none(), "{}", explain(&report, &simulate::<ZabSubject>));
+}
+
 #[test]
 #[ignore = "long"]
 fn fixed_seeds_of_raft_pass() {
@@ -99,6 +106,7 @@ fn fixed_seeds_of_raft_pass() {
         counts.readmitted > 5 && counts.restored_copies > 0 && counts.strangers > 5,
         "{counts}"
     );
+    assert!(counts.test_copies > 5, "{counts}");
 }
 
 #[test]
@@ -111,6 +119,7 @@ fn fixed_seeds_of_totem_pass() {
         counts.readmitted > 5 && counts.restored_copies > 0 && counts.strangers > 5,
         "{counts}"
     );
+    assert!(counts.test_copies > 5, "{counts}");
 }
 
 #[test]
@@ -237,6 +246,7 @@ fn fixed_seeds_of_paxos_pass() {
         counts.readmitted > 5 && counts.restored_copies > 0 && counts.strangers > 5,
         "{counts}"
     );
+    assert!(counts.test_copies > 5, "{counts}");
 }
 
 /// Under partial connectivity, Paxos makes progress as long as some member reaches a quorum. The

@@ -199,6 +199,8 @@ pub struct Durable {
     pub last_change: Option<(Zxid, Members)>,
     /// The members in the configuration file, if they differ from the initial ones.
     pub listed: Option<Members>,
+    /// Whether the disk is a copy on another machine, whose configuration file lists only itself.
+    pub is_test_copy: bool,
 }
 
 impl Durable {
@@ -311,6 +313,7 @@ impl Disk {
             lost: self.lost,
             last_change: None,
             listed: None,
+            is_test_copy: false,
         }
     }
 

@@ -1,18 +1,18 @@
-//! Operator actions on disks and addresses: emptying a data directory, restoring an old copy, and
-//! giving a member's address to a member of another ensemble.
+//! Operator actions on disks and addresses: emptying a data directory, restoring an old copy,
+//! starting a test copy, and giving a member's address to a member of another ensemble.
 //!
 //! No protocol survives all of these actions at once. Each action is therefore performed only if
 //! the members that keep their data can still elect a leader.
 
 use crate::engines::change::Members;
 use crate::engines::chaos::FaultStep;
-use crate::engines::disk::{Disk, Image};
+use crate::engines::disk::{Disk, Durable, Image};
 use crate::engines::events::{Event, World};
 use crate::engines::host::Host;
 use crate::engines::judge::{Step, violated};
 use crate::engines::subject::Registers;
-use base::{NodeId, Rng};
-use broadcast::View;
+use base::{NodeId, Rng, Time};
+use broadcast::{Input, Output, View};
 use std::time::Duration;
 
 /// What operators have done to one member.
@@ -49,15 +49,15 @@ pub(crate) fn starts(registers: &Registers, name: &str) -> i64 {
 /// A copy of a member's disk, if the member has served with it.
 fn copy_of(host: &Host) -> Option<Image> {
     let disk = &host.disk.durable;
-    (has_vote(&disk.registers) || generation(disk, OWN, host.node) > 0).then(|| disk.clone())
+    (has_vote(&disk.registers) || generation(disk, host.node) > 0).then(|| disk.clone())
 }
 
 /// Whether a peer's disk shows that the member `own` has started since this copy was made.
 fn has_seen_later_disk(peer: &Image, own: &Host, copy: &Image) -> bool {
-    let copied = generation(copy, OWN, own.node);
+    let copied = generation(copy, own.node);
     if copied > 0 {
-        let seen = generation(peer, "seen=", own.node);
-        return seen > copied && seen == generation(&own.disk.durable, OWN, own.node);
+        let seen = generation(peer, own.node);
+        return seen > copied && seen == generation(&own.disk.durable, own.node);
     }
     let (copied, seen) = (starts(&copy.registers, "start"), format!("seen{}", own.node.0));
     let disk = |image: &Image, name: &str| image.registers.get(name).map(|start| start >> 40);
@@ -67,21 +67,17 @@ fn has_seen_later_disk(peer: &Image, own: &Host, copy: &Image) -> bool {
         && (current != disk(copy, "start") || starts(&peer.registers, &seen) > copied)
 }
 
-/// The generation of a ZAB member in the line of this name; 0 if the disk has none.
-fn generation(disk: &Image, name: &str, of: NodeId) -> u64 {
-    let (state, prefix) = (disk.texts.get(zab::ENSEMBLE_STATE), format!("{name}{},", of.0));
-    let mut lines = state.into_iter().flat_map(|text| text.lines());
-    lines.find_map(|line| line.strip_prefix(&prefix)?.parse().ok()).unwrap_or(0)
+/// The generation of a ZAB member's disk, as far as `disk` knows it; 0 if it knows of none.
+fn generation(disk: &Image, of: NodeId) -> u64 {
+    let text = disk.texts.get(zab::ENSEMBLE_STATE);
+    text.and_then(|text| zab::EnsembleState::parse(text)).map_or(0, |state| state.generation(of))
 }
-
-/// The line with the generation of a ZAB member's own disk.
-const OWN: &str = "generation=";
 
 impl Host {
     /// Whether this ZAB member runs on an old copy, and its peers can still tell that.
     pub(crate) fn has_old_generation(&self) -> bool {
         let latest = self.tampering.replaced_generation;
-        latest.is_some_and(|latest| generation(&self.disk.durable, OWN, self.node) <= latest)
+        latest.is_some_and(|latest| generation(&self.disk.durable, self.node) <= latest)
     }
 }
 
@@ -118,7 +114,7 @@ impl World {
             self.crash(member)?;
             let host = &mut self.members[member].host;
             host.tampering.copy = copy_of(host);
-            return Ok(());
+            return self.start_test_copy(member);
         };
         let own = &self.members[member].host;
         let mut others = self.members.iter().map(|it| &it.host).filter(|it| it.node != own.node);
@@ -132,7 +128,7 @@ impl World {
         self.crash(member)?;
         let host = &mut self.members[member].host;
         let copy = host.tampering.copy.take().expect("it was compared");
-        match generation(&host.disk.durable, OWN, host.node) {
+        match generation(&host.disk.durable, host.node) {
             0 => host.tampering.forgot = Some(starts(&copy.registers, "start")),
             latest => host.tampering.replaced_generation = Some(latest),
         }
@@ -140,6 +136,34 @@ impl World {
         self.judge.wiped(member);
         self.counts.restored_copies += 1;
         self.with(member, |host, _, scene| host.declare(scene))
+    }
+
+    /// Starts a copy of a member's disk on another machine, with a configuration file that lists
+    /// only that member. If the copy dialled the ensemble, the original would lose its vote. ZAB
+    /// is not checked, because its log holds no addresses.
+    fn start_test_copy(&mut self, member: usize) -> Step {
+        let host = &self.members[member].host;
+        if !self.subject.properties.readmits || !has_vote(&host.disk.durable.registers) {
+            return Ok(());
+        }
+        self.counts.test_copies += 1;
+        let copy = Durable { is_test_copy: true, ..host.disk.recovered() };
+        let (mut now, mut out) = (Time::ZERO, Vec::new());
+        let rng = &mut Rng::new(host.node.0);
+        let mut engine = (self.subject.recover)(host.node, &copy, now, rng, &mut out);
+        for _ in 0..TEST_COPY_TIMEOUTS {
+            for output in std::mem::take(&mut out) {
+                if let Output::Persist { lsn, .. } = output {
+                    engine.handle(now, Input::Durable { upto: lsn }, &mut out);
+                } else if let Output::Dial { addresses, .. } = output {
+                    let evidence = format!("a copy of node {} dials {addresses:?}", host.node.0);
+                    return violated("a test copy does not contact its ensemble", evidence);
+                }
+            }
+            now = engine.deadline().map_or(now, |deadline| deadline.max(now));
+            engine.handle(now, Input::TimerExpired, &mut out);
+        }
+        Ok(())
     }
 
     /// Runs a member of another ensemble, with the same id, in place of this member for a while.
@@ -219,3 +243,6 @@ impl World {
         })
     }
 }
+
+/// How many of its timers a test copy sees expire. That is enough for several elections.
+const TEST_COPY_TIMEOUTS: usize = 20;

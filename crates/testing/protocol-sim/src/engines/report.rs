@@ -31,6 +31,8 @@ pub struct Counts {
     pub wiped_voters: u64,
     /// Disks that were replaced by an earlier copy.
     pub restored_copies: u64,
+    /// Copies of a disk that were started on another machine.
+    pub test_copies: u64,
     /// Members of another ensemble that ran at a member's address.
     pub strangers: u64,
     /// Members that had lost data and regained their votes.
@@ -55,7 +57,7 @@ impl sim_kit::Counts for Counts {
         add_fields!(self, other: seeds steps simulated proposed decided acknowledged reads primaries
             replicas periods starts crashes dials frames truncations transfers resets log_reads
             checkpoints wiped_voters restored_copies strangers readmitted roll_overs replica_reads
-            grouped refused changes);
+            grouped refused changes test_copies);
     }
 }
 
@@ -80,11 +82,11 @@ impl fmt::Display for Counts {
              reconfigurations {}",
             self.wiped_voters, self.roll_overs, self.replica_reads, self.grouped, self.changes
         )?;
-        let Counts { restored_copies, strangers, readmitted, .. } = self;
+        let Counts { restored_copies, test_copies, strangers, readmitted, .. } = self;
         writeln!(
             f,
-            "restored copies {restored_copies}, foreign members {strangers}, readmitted \
-             {readmitted}"
+            "restored copies {restored_copies}, test copies {test_copies}, foreign members \
+             {strangers}, readmitted {readmitted}"
         )?;
         let (slowest, seed) = self.slowest;
         writeln!(

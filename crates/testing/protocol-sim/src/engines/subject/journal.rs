@@ -7,6 +7,7 @@ use crate::engines::subject::{Changes, Properties, Setup};
 use base::{NodeId, Rng};
 use broadcast::Addresses;
 use raft::{Configuration, Lease, Limits, PEERS};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The parameters that these engines have in common.
@@ -80,6 +81,12 @@ macro_rules! elected_subject {
     };
 }
 pub(super) use elected_subject;
+
+/// The addresses in a member's configuration file, which override those in its log.
+pub(super) fn file_addresses(node: NodeId, durable: &Durable) -> BTreeMap<NodeId, Addresses> {
+    let own = durable.is_test_copy.then(|| (node, [Setup::address(node, PEERS)].into()));
+    own.into_iter().collect()
+}
 
 /// The new configuration, if the entry is a membership change.
 pub(super) fn named_by(item: &[u8]) -> Option<Configuration> {

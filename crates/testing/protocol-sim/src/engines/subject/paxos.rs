@@ -1,6 +1,6 @@
 //! Adapts Paxos to the simulator: how it recovers, and what its frames assert about the disk.
 
-use super::journal::{Settings, draw_limits, elected_subject, named_by};
+use super::journal::{Settings, draw_limits, elected_subject, file_addresses, named_by};
 use crate::engines::change::Members;
 use crate::engines::disk::Durable;
 use crate::engines::fallback::QuorumInForce;
@@ -11,7 +11,6 @@ use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{Channel, Output};
 use bytes::Bytes;
 use paxos::{Ballot, Config, PEERS, Paxos, ROUND, Role};
-use std::collections::BTreeMap;
 use trace::view::{MessageView, RoleView};
 
 /// The Paxos engine with the parameters drawn from a seed.
@@ -66,7 +65,7 @@ impl Subject for PaxosSubject {
         config.listen = [Setup::address(node, PEERS)].into();
         let log = durable.journal(self.replayed(durable));
         let engine = if self.settings.stores_identity {
-            Paxos::open(config, log, BTreeMap::new(), rng.fork(), now, out)
+            Paxos::open(config, log, file_addresses(node, durable), rng.fork(), now, out)
         } else {
             let (bases, slots) = (durable.bases.clone(), durable.slots.clone());
             let found = paxos::Durable { bases, slots, is_lost: durable.lost, ..log.into() };

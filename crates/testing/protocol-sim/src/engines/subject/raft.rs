@@ -1,6 +1,6 @@
 //! Adapts Raft to the simulator: how it recovers, and what its frames assert about the disk.
 
-use super::journal::{Settings, draw_limits, elected_subject, named_by};
+use super::journal::{Settings, draw_limits, elected_subject, file_addresses, named_by};
 use crate::engines::change::Members;
 use crate::engines::disk::Durable;
 use crate::engines::subject::{
@@ -10,7 +10,6 @@ use base::{NodeId, Rng, Time};
 use broadcast::{Channel, Output};
 use bytes::Bytes;
 use raft::{Config, Limits, PEERS, Promise, Raft, Role, TERM, VOTE_TERM};
-use std::collections::BTreeMap;
 use trace::view::{MessageView, RoleView};
 
 /// The Raft engine with the parameters drawn from a seed.
@@ -55,7 +54,7 @@ impl Subject for RaftSubject {
         config.listen = [Setup::address(node, PEERS)].into();
         let log = durable.journal(self.replayed(durable));
         let engine = if self.settings.stores_identity {
-            Raft::open(config, log, BTreeMap::new(), rng.fork(), now, out)
+            Raft::open(config, log, file_addresses(node, durable), rng.fork(), now, out)
         } else {
             let (bases, slots) = (durable.bases.clone(), durable.slots.clone());
             let found = raft::Durable { bases, slots, is_lost: durable.lost, ..log.into() };

@@ -4,7 +4,7 @@
 //! entry that contains a membership change, but Totem applies the change only several entries
 //! later.
 
-use super::journal::Settings;
+use super::journal::{Settings, file_addresses};
 use crate::engines::disk::Durable;
 use crate::engines::subject::{Properties, Registers, RunningEngine, Setup, Subject};
 use base::{NodeId, Rng, Time, Zxid};
@@ -76,7 +76,7 @@ impl Subject for TotemSubject {
         config.listen = [Setup::address(node, PEERS)].into();
         let log = durable.journal(self.replayed(durable));
         let engine = if self.settings.stores_identity {
-            Replica::open(config, log, BTreeMap::new(), rng.fork(), now, out)
+            Replica::open(config, log, file_addresses(node, durable), rng.fork(), now, out)
         } else {
             let (bases, slots) = (durable.bases.clone(), durable.slots.clone());
             let found = replica::Durable { bases, slots, is_lost: durable.lost, ..log.into() };
