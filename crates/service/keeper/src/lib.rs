@@ -51,6 +51,7 @@ pub use connection::{
 pub use frames::{Frame, FrameError, Frames};
 pub use keeper::{Files, Keeper, Message, Outgoing, Refused, Section, replay};
 pub use members::{AskMembers, Members};
+pub use prepare::FEW_OPERATIONS_BYTES;
 pub use session::{Expiry, Liveness, Owner, SessionIds, SessionLocation, password};
 pub use settings::Recorded;
 pub use submission::{Ask, Ids, Origin, Submission, Submissions};

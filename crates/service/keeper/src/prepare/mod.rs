@@ -15,6 +15,7 @@ mod reconfig;
 mod session;
 
 pub(crate) use changes::Changes;
+pub use multi::FEW_OPERATIONS_BYTES;
 pub(crate) use multi::{SubRequest, makes_ephemeral, pending_memory, read_multi};
 pub(crate) use reconfig::{next_members, second_voter};
 

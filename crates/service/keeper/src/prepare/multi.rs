@@ -190,7 +190,7 @@ pub(crate) fn read_multi(request: Reader<'_>) -> Result<Vec<SubRequest<'_>>, Err
 /// Only a multi of many operations needs much: each is small, but its changes are not.
 #[inline]
 pub(crate) fn pending_memory(op: OpCode, body: &[u8]) -> usize {
-    let may_have_many = op == OpCode::Multi && body.len() > OPERATIONS_FREE * OPERATION_SIZE_MIN;
+    let may_have_many = op == OpCode::Multi && body.len() > FEW_OPERATIONS_BYTES;
     if may_have_many { memory_of_operations(body) } else { 0 }
 }
 
@@ -207,6 +207,8 @@ fn memory_of_operations(body: &[u8]) -> usize {
     count.saturating_sub(OPERATIONS_FREE) * OPERATION_MEMORY
 }
 
+/// A multi of at most this size has so few operations that only its bytes count in flight.
+pub const FEW_OPERATIONS_BYTES: usize = OPERATIONS_FREE * OPERATION_SIZE_MIN;
 /// The operations of a multi that are not counted, so that ordinary multis need not be decoded.
 const OPERATIONS_FREE: usize = 96;
 /// The encoded size of a delete with the shortest path.

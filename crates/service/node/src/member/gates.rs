@@ -120,6 +120,8 @@ impl<S: Shared> Member<S> {
                             applied = Some(at);
                             keeper.deliver(&mut section, at, context, &item);
                             keeper.check_dissent(&mut section, |ids| is_quorum(&**engine, ids));
+                            // The review after this batch would miss a setting that a later entry
+                            // of the batch switches on again.
                             if keeper.settings_need_review() && !keeper.is_reconfig_in_force() {
                                 engine.reconfig_disabled();
                             }
@@ -145,7 +147,7 @@ impl<S: Shared> Member<S> {
                     }
                     Gated::Configuration { version, text } => {
                         if order == Order::Transactions
-                            || is_later(section.tree, version, &text, &**engine)
+                            || supersedes_tree(section.tree, version, &text, &**engine)
                         {
                             show_configuration(section.tree, version, text.as_bytes(), wall);
                         }
@@ -181,7 +183,7 @@ fn is_quorum(engine: &dyn MemberEngine, ids: &BTreeSet<u8>) -> bool {
 
 /// Whether a configuration is later than the one in the tree. A change of members that follows the
 /// files keeps the version, and is later if the engine still has it.
-fn is_later(tree: &Tree, version: Zxid, text: &str, engine: &dyn MemberEngine) -> bool {
+fn supersedes_tree(tree: &Tree, version: Zxid, text: &str, engine: &dyn MemberEngine) -> bool {
     let Some(shown) = shown(tree) else { return true };
     let is_change = |now: &Membership| !has_same_members(now, &shown) && now.to_string() == text;
     shown.version() < version.0

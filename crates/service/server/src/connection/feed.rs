@@ -219,7 +219,7 @@ impl FrameSplitter<'_> {
     #[inline]
     fn must_wait(&self, frame: &[u8], connection: &Connection) -> bool {
         let size = frame.len() + connection.identity_bytes();
-        size > FEW_OPERATIONS_BYTES
+        size > keeper::FEW_OPERATIONS_BYTES
             && connection.is_write(frame)
             && (self.in_flight >= self.service.hub.limits.in_flight_bytes
                 || !connection.submits_at_once())
@@ -366,8 +366,6 @@ impl WatchSource for LazyWatches<'_> {
 const FRAMES_MAX: usize = 128;
 /// A write of at most this size, with its identities, never waits for other connections' writes.
 const SMALL_MAX_BYTES: usize = 4096;
-/// A multi of at most this size has so few operations that they do not count.
-const FEW_OPERATIONS_BYTES: usize = 1024;
 /// Offset in a connect request, after the protocol version.
 const LAST_ZXID_AT: usize = 4;
 /// Offset in a connect request, after the protocol version, the last zxid and the timeout.
