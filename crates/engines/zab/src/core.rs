@@ -215,7 +215,9 @@ impl Core {
         assert!(epoch >= self.current_epoch && epoch <= self.accepted_epoch, "promised before");
         (self.current_epoch, self.is_lost, self.has_abstained) = (epoch, false, false);
         let record = Record::Register { name: CURRENT_EPOCH, value: epoch };
-        self.history.persist(record, out)
+        self.history.persist(record, out);
+        self.supersede_other_disks(out);
+        self.history.lsn()
     }
 
     /// Logs that the synchronization with this member has taken longer than `initLimit`.

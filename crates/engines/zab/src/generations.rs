@@ -48,13 +48,19 @@ impl Disks {
     fn generation(&self) -> u64 {
         self.stored.own.map_or(0, |(_, generation)| generation)
     }
+
+    fn is_behind(&self) -> bool {
+        self.reported > self.generation()
+    }
 }
 
 impl Core {
     /// Whether this member has started on an earlier disk, and has not caught up yet.
     pub(crate) fn has_outdated_disk(&self) -> bool {
-        let is_behind = self.disks.reported > self.disks.generation();
-        is_behind && self.guards_empty_vote && !self.has_served && self.standing() != EMPTY
+        self.disks.is_behind()
+            && self.guards_empty_vote
+            && !self.has_served
+            && self.standing() != EMPTY
     }
 
     /// Compares a peer's generations with this member's. Returns whether that reveals an outdated
@@ -85,14 +91,27 @@ impl Core {
     /// Persists what can wait for the first ping of an epoch, so that the write does not delay a
     /// failover: the starts of epochs, and the next generation.
     pub(crate) fn store_deferred(&mut self, out: &mut Vec<Output>) {
-        let (generation, reported) = (self.disks.generation(), self.disks.reported);
-        let is_due = self.disks.incremented.is_none() || reported > generation;
-        if is_due && self.has_served && self.keeps_state() {
-            self.disks.stored.own = Some((self.me, generation.max(reported).saturating_add(1)));
+        if self.has_served && (self.disks.incremented.is_none() || self.disks.is_behind()) {
+            self.increment_generation(out);
+        }
+        self.store_epoch_starts(out);
+    }
+
+    /// Makes an outdated disk the latest one, so that the member keeps its vote after a restart.
+    /// Call it after persisting an epoch: the disk then has all that the member has acknowledged.
+    pub(crate) fn supersede_other_disks(&mut self, out: &mut Vec<Output>) {
+        if self.disks.is_behind() {
+            self.increment_generation(out);
+        }
+    }
+
+    fn increment_generation(&mut self, out: &mut Vec<Output>) {
+        if self.keeps_state() {
+            let latest = self.disks.generation().max(self.disks.reported);
+            self.disks.stored.own = Some((self.me, latest.saturating_add(1)));
             self.store_state(out);
             self.disks.incremented = Some(self.history.lsn());
         }
-        self.store_epoch_starts(out);
     }
 
     /// Whether a new generation has become durable since the last call, and must be announced.

@@ -96,6 +96,13 @@ fn an_old_copy_does_not_lead_by_stale_votes() {
     assert!(report.violation.is_none(), "{}", explain(&report, &simulate::<ZabSubject>));
 }
 
+/// A member catches up on a new disk, and restarts before its leader's first ping.
+#[test]
+fn a_new_disk_keeps_its_vote_after_a_restart() {
+    let report = run_seed::<ZabSubject>(8_102_125);
+    assert!(report.violation.is_none(), "{}", explain(&report, &simulate::<ZabSubject>));
+}
+
 #[test]
 #[ignore = "long"]
 fn fixed_seeds_of_raft_pass() {

@@ -54,6 +54,17 @@ fn an_earlier_disk_does_not_elect_a_lagging_member() {
 }
 
 #[test]
+fn a_new_disk_that_has_caught_up_votes_after_an_immediate_restart() {
+    for [replaced, other, _] in ORDERS {
+        let mut cluster = announced();
+        cluster.replace_disk(replaced);
+        cluster.start_and_elect(&[replaced]);
+        (1..=3).for_each(|id| cluster.crash(id));
+        cluster.start_and_elect(&[replaced, other]);
+    }
+}
+
+#[test]
 fn a_copy_of_a_lagging_members_disk_does_not_elect_that_member() {
     for order @ [outdated, lagging, _] in ORDERS {
         let mut cluster = announced();

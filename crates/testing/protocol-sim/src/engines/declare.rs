@@ -31,7 +31,8 @@ impl Host {
             scene.judge.restored(self.index);
         }
         let before = scene.judge.holdings[self.index].periods;
-        if before.zip(periods).is_some_and(|(before, now)| now.1 > before.1) {
+        let has_new_epoch = before.zip(periods).is_some_and(|(before, now)| now.1 > before.1);
+        if has_new_epoch || !self.has_old_generation() {
             self.declare_installed(scene);
         }
         if scene.subject.properties.readmits {
@@ -42,7 +43,7 @@ impl Host {
 
     /// A ZAB member on an old copy counts again once it has a leader's history.
     pub(crate) fn declare_installed(&self, scene: &mut StepContext<'_>) {
-        if self.has_old_generation() {
+        if self.tampering.replaced_generation.is_some() {
             scene.judge.restored(self.index);
         }
     }

@@ -93,7 +93,7 @@ impl World {
             let node = self.members[out].host.node;
             let abstains = |member: usize| {
                 let host = &self.members[member].host;
-                self.subject.abstains(&host.disk.durable.registers) || host.has_old_generation()
+                self.subject.abstains(&host.disk.durable.registers) || self.is_behind_peers(member)
             };
             let rest = |member: usize| member != out && core.contains(&member) && !abstains(member);
             if self.subject.is_replaceable(node) && self.judge.can_elect(rest) {

@@ -218,6 +218,15 @@ impl World {
         is_empty && !is_first && host.tampering.listed.replace(now.clone()) != Some(now)
     }
 
+    /// Whether a peer knows of a later disk of this ZAB member, which therefore abstains. Besides
+    /// an old copy, that can be a new disk that has crashed between its epoch and its generation.
+    pub(crate) fn is_behind_peers(&self, member: usize) -> bool {
+        let own = &self.members[member].host;
+        let known = self.members.iter().map(|it| generation(&it.host.disk.live, own.node));
+        let others = known.enumerate().filter(|(other, _)| *other != member);
+        others.map(|(_, known)| known).max() > Some(generation(&own.disk.durable, own.node))
+    }
+
     fn can_do_without(&self, member: usize) -> bool {
         self.judge.can_elect(|other| other != member && !self.is_blank_newcomer(other))
     }
