@@ -63,6 +63,18 @@ impl Core {
             && self.standing() != EMPTY
     }
 
+    /// Whether this empty member has had another disk, and waits for a quorum of the others even if
+    /// all voters are up. That disk may be the only one with some entries, and may come back.
+    /// Without [`Bootstrap::Never`](broadcast::Bootstrap::Never) it does not wait, because
+    /// ZooKeeper's operators expect a single survivor to restore the others.
+    pub(crate) fn awaits_other_voters(&self) -> bool {
+        let others = || self.ensemble.voters().into_iter().filter(|voter| *voter != self.me);
+        self.only_joins()
+            && self.guards_empty_vote
+            && self.disks.is_behind()
+            && self.ensemble.is_quorum(&others().collect())
+    }
+
     /// Compares a peer's generations with this member's. Returns whether that reveals an outdated
     /// disk on this member.
     pub(crate) fn compare_generations(

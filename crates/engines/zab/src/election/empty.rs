@@ -54,12 +54,18 @@ impl EmptyVoter {
         let is_counted = |round: &Option<i64>| round.is_none_or(|round| round == core.round);
         let is_present =
             |voter: &NodeId| *voter == core.me || self.present.get(voter).is_some_and(is_counted);
-        (self.has_seen_history || core.has_outdated_disk())
-            && !core.ensemble.voters().iter().all(is_present)
+        let is_unreliable = self.has_seen_history || core.has_outdated_disk();
+        core.awaits_other_voters()
+            || is_unreliable && !core.ensemble.voters().iter().all(is_present)
     }
 }
 
-/// Why the member abstains, for the log.
-pub(super) const REASON: &str = "this member has no data, but the ensemble does; it still votes if \
-                                 all voters are up. If it never had data, create the file \
-                                 `initialize` in dataLogDir and restart it";
+/// Why an empty member abstains, for the log.
+pub(super) fn reason(core: &Core) -> &'static str {
+    if core.awaits_other_voters() {
+        "its data directory was empty, and the ensemble has data"
+    } else {
+        "this member has no data, but the ensemble does; it still votes if all voters are up. If \
+         it never had data, create the file `initialize` in dataLogDir and restart it"
+    }
+}

@@ -163,7 +163,7 @@ impl Looking {
         self.led_elsewhere.remove(&from);
         let abstained = self.empty.abstains(core);
         if self.empty.note(core, from, &heard) && heard.is_looking() {
-            tell(Event::Notice(Notice::VoteSuspended { reason: empty::REASON }), out);
+            tell(Event::Notice(Notice::VoteSuspended { reason: empty::reason(core) }), out);
         }
         match heard.state {
             ServerState::Looking => self.heard_looking(core, mesh, from, heard, now, out),

@@ -2,6 +2,7 @@
 
 use super::harness::{Cluster, Harness};
 use super::{ORDERS, ms, serving};
+use broadcast::Bootstrap;
 
 const SUSPENDED: &str = "this member does not vote";
 
@@ -61,6 +62,27 @@ fn a_new_disk_that_has_caught_up_votes_after_an_immediate_restart() {
         cluster.start_and_elect(&[replaced]);
         (1..=3).for_each(|id| cluster.crash(id));
         cluster.start_and_elect(&[replaced, other]);
+    }
+}
+
+#[test]
+fn with_never_two_replaced_disks_do_not_elect_the_survivor() {
+    for [one, other, lagging] in ORDERS {
+        let mut cluster = announced();
+        write_without(&mut cluster, lagging);
+        let volumes = [one, other].map(|id| (id, cluster.copy_disk(id)));
+        cluster.restart(lagging);
+        for id in [one, other] {
+            cluster.replace_disk(id);
+            cluster.restart(id);
+            cluster.set_bootstrap(id, Bootstrap::Never);
+        }
+        cluster.run(ms(5_000));
+        assert_eq!(cluster.serving(), []);
+        volumes.into_iter().for_each(|(id, volume)| cluster.restore_disk(id, volume));
+        cluster.start_and_elect(&[one, other]);
+        cluster.settle();
+        cluster.assert_all(&["a", "b"]);
     }
 }
 
