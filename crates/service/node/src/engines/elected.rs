@@ -13,7 +13,7 @@
 //! until the log has newer ones. So even if all members move to new addresses, they find each other
 //! through their updated files, as with ZAB.
 
-use super::in_force::{committed, is_later, of_engine};
+use super::in_force::{committed, of_engine};
 use super::journal_engine::{Activity, JournalEngine};
 use super::{Beginning, MemberEngine, shown};
 use base::{Machine, NodeId, Rng, Time, Zxid};
@@ -36,6 +36,8 @@ pub(super) struct Elected<E> {
     /// Whether the membership changes only through the configuration files. Addresses from the log
     /// are then never used.
     is_static: bool,
+    /// The version up to which the file's addresses override those of reconfigurations.
+    file_version: i64,
     committed: Membership,
     /// For an engine that orders requests: whether reconfiguration has been disabled in the log
     /// since the last one. The files may have changed the members in the meantime.
@@ -75,15 +77,23 @@ impl<E: JournalEngine> Elected<E> {
         let Beginning { tree, log, reconfig_enabled, rng, now, out, .. } = beginning;
         let is_static = !reconfig_enabled;
         let shown = shown(tree);
-        let later = shown.as_ref().filter(|shown| !is_static && is_later(shown, &initial));
-        let later = later.map(Membership::version);
         let file = addresses_of(&configuration(&initial).unwrap_or_default()); // already validated
+        let current = shown.as_ref().and_then(|shown| configuration(shown).ok());
+        // A file without a version is the operator's own. If it has none of the stored addresses,
+        // the data has been moved or copied, and must not lead the member back to the old ones.
+        let is_elsewhere = |stored: &Configuration| {
+            initial.version() == 0 && file.iter().all(|(id, at)| stored.addresses(*id) != Some(at))
+        };
+        let current = current.filter(|current| !is_elsewhere(current));
+        let later = shown.as_ref().map(Membership::version);
+        let later = later.filter(|it| !is_static && current.is_some() && *it > initial.version());
         let mut addresses = file.clone();
-        if let Some(shown) = shown.as_ref().filter(|_| later.is_some()) {
+        if let Some(current) = current.filter(|_| later.is_some()) {
             // The tree's addresses apply, but the engine still learns which members are listed.
-            let current = addresses_of(&configuration(shown).unwrap_or_default());
-            addresses.extend(current.into_iter().filter(|(node, _)| file.contains_key(node)));
+            let current = addresses_of(&current).into_iter();
+            addresses.extend(current.filter(|(node, _)| file.contains_key(node)));
         }
+        let last = log.slots.iter().map(|slot| slot.at).fold(tree.last_zxid(), Zxid::max);
         let before = out.len();
         let engine = recover(log, addresses, rng.fork(), now, out)?;
         let known = out.len();
@@ -92,12 +102,15 @@ impl<E: JournalEngine> Elected<E> {
             let journal = journal.addresses(*peer).filter(|journal| *journal != file);
             out.extend(journal.map(|journal| differs(*peer, journal, file, later)));
         }
-        let committed = committed(shown, &initial, is_static);
+        let moved = Some(last.0).filter(|_| is_elsewhere(&journal));
+        let file_version = initial.version().max(moved.unwrap_or(0));
+        let committed = committed(shown, &initial, later.is_none());
         let mut elected = Elected {
             engine,
             me,
             initial,
             is_static,
+            file_version,
             committed,
             was_disabled: false,
             delivered: tree.last_zxid(),
@@ -163,11 +176,12 @@ impl<E: JournalEngine> Elected<E> {
     /// configuration file still applies.
     fn take(&mut self, shown: Option<Membership>) {
         self.was_disabled = false;
-        let is_later = shown.as_ref().is_some_and(|shown| is_later(shown, &self.initial));
-        if is_later && !self.is_static {
+        let is_later = |shown: &Membership| shown.version() > self.file_version;
+        let has_new_addresses = !self.is_static && shown.as_ref().is_some_and(is_later);
+        if has_new_addresses {
             self.engine.follow_addresses_of_log();
         }
-        let committed = committed(shown, &self.initial, self.is_static);
+        let committed = committed(shown, &self.initial, !has_new_addresses);
         if committed != self.committed {
             // With a static configuration, the files belong to the operator, and the server does
             // not rewrite them.

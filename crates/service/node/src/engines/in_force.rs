@@ -5,28 +5,20 @@ use base::NodeId;
 use replication::Configuration;
 use wire::quorum::{Membership, PeerType};
 
-/// Whether a log entry has set a newer membership than the one in the file. This can happen if the
-/// member was down during the reconfiguration.
-pub(super) fn is_later(shown: &Membership, file: &Membership) -> bool {
-    shown.version() > file.version()
-}
-
 /// Whether both have the same voters and observers, at whatever addresses.
 pub(crate) fn has_same_members(one: &Membership, other: &Membership) -> bool {
     one.voters().eq(other.voters()) && one.observers().eq(other.observers())
 }
 
 /// The membership in effect, which is normally the one in the tree. The addresses in the file
-/// replace those in the tree if two conditions both hold: the file lists the same members, and the
-/// tree's membership is not newer than the file's. With a static configuration, the first condition
-/// is enough.
+/// replace those in the tree if the file is current and lists the same members.
 pub(super) fn committed(
     shown: Option<Membership>,
     file: &Membership,
-    is_static: bool,
+    is_file_current: bool,
 ) -> Membership {
     let Some(shown) = shown else { return file.clone() };
-    if has_same_members(&shown, file) && (is_static || !is_later(&shown, file)) {
+    if has_same_members(&shown, file) && is_file_current {
         return file.clone().with_version(shown.version());
     }
     shown

@@ -150,6 +150,16 @@ fn members_that_have_all_moved_find_each_other_by_their_files() {
 }
 
 #[test]
+fn a_copy_with_its_own_file_never_dials_the_original() {
+    let kept = Kept::new(5);
+    let mut started = kept.start(members("new", 0), false);
+    assert_eq!(started.addresses(), ["new2:1", "new3:1"]);
+    started.engine.replaced(&kept.tree);
+    assert_eq!(started.engine.take_changed(), None);
+    assert_eq!(started.dialled_again(), ["new2:1", "new3:1"]);
+}
+
+#[test]
 fn a_file_older_than_the_last_change_is_ignored_and_reported() {
     let kept = Kept::new(5);
     let started = kept.start(members("new", 4), false);
