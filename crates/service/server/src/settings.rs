@@ -162,8 +162,12 @@ impl Settings {
             });
         };
         let members = self.config.logins.members.as_ref();
+        let has_journal = self.engine() != EngineKind::Zab;
         Ok(PeerSettings {
             connect_timeout: ensemble.times.election_connect,
+            unacknowledged_max: has_journal
+                .then(|| self.config.sessions.tick * ensemble.times.init_ticks),
+            dials_only_when_bound: has_journal,
             tcp_keepalive: ensemble.tcp_keepalive,
             tls: certificates::between_servers(&self.config)?,
             logins: members.map(|members| peer_logins(members, ensemble)).transpose()?,

@@ -158,7 +158,7 @@ pub struct Files {
 pub struct Times {
     /// How many ticks a member may take to join a ZAB leader, at least 1 (`initLimit`). It must be
     /// long enough to transfer the largest state, or the member times out every time and never
-    /// joins. With Raft it limits how long a state transfer may stall.
+    /// joins. With the other engines it limits how long a state transfer or a connection may stall.
     pub init_ticks: u32,
     /// A ZAB leader and a member that has joined it disconnect after this many ticks without a
     /// message (`syncLimit`). The value is at least 1, and must be longer than any pause of a

@@ -4,6 +4,7 @@
 //! wins. If a name resolves to several addresses, the next one is tried when the previous one has
 //! failed or takes longer than 250 ms.
 
+use super::PeerSettings;
 use super::home::{LinkContext, LinkEvent, WorkerRuntime};
 use super::opening::{self, Fresh};
 use super::resolver::Resolver;
@@ -18,6 +19,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
@@ -28,7 +30,14 @@ pub(super) async fn run(
     id: LinkId,
     channel: Channel,
     to: Addresses,
+    own_port: Option<watch::Receiver<bool>>,
 ) {
+    if let Some(mut is_bound) = own_port
+        && is_bound.wait_for(|is_bound| *is_bound).await.is_err()
+    {
+        let reason = "this member's own port is not open".to_owned();
+        return home.tell(&place.worker, LinkEvent::Down { link: id, reason });
+    }
     if channel.carries_datagrams() {
         return udp::dial(&home, &place, id, &to).await;
     }
@@ -65,7 +74,7 @@ pub(super) async fn connect(
 ) -> Result<(Fresh, SocketAddr, Option<Vec<String>>), String> {
     let (stream, address) = first_of(&home.resolver, to).await?;
     let text = |error: io::Error| error.to_string();
-    prepare(&stream, home.settings.tcp_keepalive).map_err(text)?;
+    prepare(&stream, &home.settings).map_err(text)?;
     let remote = stream.peer_addr().map(canonical).map_err(text)?;
     let host = host_of(address);
     let others = to.iter().map(|address| host_of(address)).filter(|other| *other != host);
@@ -90,9 +99,11 @@ fn host_of(address: &str) -> &str {
 }
 
 /// Sets the socket options of every link.
-pub(super) fn prepare(stream: &TcpStream, keepalive: bool) -> io::Result<()> {
+pub(super) fn prepare(stream: &TcpStream, settings: &PeerSettings) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    if keepalive {
+    #[cfg(target_os = "linux")]
+    SockRef::from(stream).set_tcp_user_timeout(settings.unacknowledged_max)?;
+    if settings.tcp_keepalive {
         SockRef::from(stream).set_tcp_keepalive(&TcpKeepalive::new())?;
     }
     Ok(())

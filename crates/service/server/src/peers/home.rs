@@ -29,6 +29,13 @@ pub(crate) struct PeerSettings {
     pub(crate) connect_timeout: Duration,
     /// Whether the system probes a silent connection (TCP keepalive).
     pub(crate) tcp_keepalive: bool,
+    /// How long sent data may stay unacknowledged before the system closes the connection; `None`
+    /// if the engine closes silent connections itself. Without it, a connection would resume only
+    /// at TCP's next retransmission, up to two minutes after a partition has healed.
+    pub(crate) unacknowledged_max: Option<Duration>,
+    /// Whether a member dials only while its own port is open. A copy of a member that is started
+    /// on another machine cannot bind the address, and so does not pose as the original.
+    pub(crate) dials_only_when_bound: bool,
     /// The TLS configuration; `None` if all connections are plaintext.
     pub(crate) tls: Option<Arc<PeerTls>>,
     /// How members authenticate to each other; `None` if they do not.

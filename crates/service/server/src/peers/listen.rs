@@ -23,6 +23,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
@@ -34,6 +35,8 @@ pub(super) struct Listening {
     pub(super) channel: Channel,
     pub(super) number: u64,
     pub(super) addresses: Addresses,
+    /// Set once the addresses are bound.
+    pub(super) is_bound: watch::Sender<bool>,
 }
 
 impl Listening {
@@ -53,7 +56,9 @@ impl Listening {
         if self.channel.carries_datagrams() {
             return udp::listen(self).await;
         }
-        self.accept_all(&bind_all(&self.home.resolver, &self.addresses).await?).await;
+        let listeners = bind_all(&self.home.resolver, &self.addresses).await?;
+        self.is_bound.send_replace(true);
+        self.accept_all(&listeners).await;
         Ok(())
     }
 
@@ -88,7 +93,7 @@ impl Listening {
             }
             return Ok(());
         };
-        prepare(&stream, self.home.settings.tcp_keepalive)?;
+        prepare(&stream, &self.home.settings)?;
         let place = self.home.place().clone();
         let stream = {
             let stream = stream.into_std()?;

@@ -49,6 +49,7 @@ use sorted::SortedMap;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::sync::Arc;
+use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinHandle};
 use udp::Udp;
 use wire::quorum::Membership;
@@ -101,6 +102,8 @@ struct Port {
     /// The most recent listener task. The next listener task waits for this one to end, because
     /// only then is the port free.
     task: JoinHandle<()>,
+    /// Whether that task has bound the addresses. The channel closes when the task ends.
+    is_bound: watch::Receiver<bool>,
 }
 
 impl Peers {
@@ -213,7 +216,9 @@ impl Peers {
     /// Starts connecting to another member. The link is later reported as up or down.
     pub(crate) fn dial(&mut self, link: LinkId, channel: Channel, to: Addresses) {
         let place = self.home.place();
-        let dial = dial::run(Arc::clone(&self.home), place.clone(), link, channel, to);
+        let waits = self.home.settings.dials_only_when_bound && !channel.carries_datagrams();
+        let own_port = self.ports.get(&channel).filter(|_| waits).map(|port| port.is_bound.clone());
+        let dial = dial::run(Arc::clone(&self.home), place.clone(), link, channel, to, own_port);
         let task = place.runtime.spawn(boxed(dial));
         self.dialling.insert(link, task.abort_handle());
     }
@@ -251,9 +256,10 @@ impl Peers {
         let current = Some((number, Arc::clone(&addresses)));
         let (home, place) = (Arc::clone(home), place.clone());
         let runtime = place.runtime.clone();
-        let listening = Listening { home, place, channel, number, addresses };
+        let (sender, is_bound) = watch::channel(false);
+        let listening = Listening { home, place, channel, number, addresses, is_bound: sender };
         let task = runtime.spawn(boxed(listening.run(before)));
-        self.ports.insert(channel, Port { current, task });
+        self.ports.insert(channel, Port { current, task, is_bound });
     }
 
     /// Closes a channel's port. Links that it has accepted stay open.

@@ -175,7 +175,8 @@ async fn address(home: &LinkContext, addresses: &Addresses) -> Result<SocketAddr
 /// # Errors
 /// The reason why the port cannot be opened.
 pub(super) async fn listen(listening: &Listening) -> Result<(), String> {
-    let Listening { ref home, ref place, channel, number: listening, ref addresses } = *listening;
+    let Listening { ref home, ref place, channel, number: listening, ref addresses, .. } =
+        *listening;
     let options = home.settings.udp.as_ref().ok_or(Channel::NO_DATAGRAMS)?;
     let (port, watched) =
         open(options, address(home, addresses).await?).map_err(|e| e.to_string())?;

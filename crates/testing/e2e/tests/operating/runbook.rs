@@ -4,6 +4,7 @@
 mod disks;
 mod founding;
 mod orders;
+mod partitions;
 mod scaling;
 mod settings;
 mod upgrade;
