@@ -15,10 +15,27 @@ impl Paxos {
         core.take_origin(out);
         match &mut self.role {
             Role::Leading(leader) if core.votes() => leader.reviews_votes = true,
-            Role::Leading(_) => self.step_down("this member has lost its vote".to_owned(), out),
+            Role::Leading(_) => {
+                core.has_led_alone = core.log.members().1.configuration.voters().eq([core.me()]);
+                self.step_down("this member has lost its vote".to_owned(), out);
+            }
             Role::Preparing(_) if !core.votes() => self.become_follower(out),
             Role::Following | Role::Preparing(_) | Role::Silent => {}
         }
+    }
+
+    /// Checks that this member has not chosen values alone on an outdated disk. The leader cannot
+    /// detect that: it compares ballots, and the member may have used the same ones on both disks.
+    ///
+    /// # Errors
+    /// If the member may have, and so has diverged.
+    pub(crate) fn check_sole_history(&mut self, out: &mut Vec<Output>) -> Result<(), Bad> {
+        let core = &mut self.core;
+        if core.has_led_alone && core.links.admission.has_outdated_disk() {
+            core.service.suspend(out);
+            return Err(replication::diverged(core.log.chosen(), core.log.place().at, out));
+        }
+        Ok(())
     }
 
     /// Sends a new leader this member's last chosen value, so that the leader can detect whether

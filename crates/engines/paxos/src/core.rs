@@ -52,6 +52,8 @@ pub(crate) struct Core {
     pub(crate) service: Service,
     /// When the leader last sent a message; `None` if this member is free to elect another.
     pub(crate) last_contact: Option<Time>,
+    /// Whether this member was leading as the only voter when it last lost its vote.
+    pub(crate) has_led_alone: bool,
     pub(crate) connectivity: Connectivity,
     /// The state of the current search for a leader. It is used only for trace events.
     pub(crate) search: Option<Search>,
@@ -109,6 +111,7 @@ impl Core {
             matched: 0,
             service: Service::default(),
             last_contact,
+            has_led_alone: false,
             connectivity: Connectivity::default(),
             search: None,
             fetching: Fetching::IDLE,

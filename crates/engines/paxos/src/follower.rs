@@ -47,6 +47,7 @@ impl Paxos {
             }
         };
         if is_new {
+            self.check_sole_history(out)?;
             self.follow(from, link, out);
         }
         (self.core.last_contact, self.core.search) = (Some(now), None);

@@ -18,6 +18,7 @@
 
 mod files;
 mod founding;
+mod only_voter;
 mod registers;
 mod starts;
 
@@ -35,6 +36,7 @@ use base::{Lsn, NodeId, Rng, Time};
 use broadcast::{Bootstrap, Log, Output};
 use bytes::Bytes;
 use files::Files;
+use only_voter::OnlyVoter;
 use sorted::SortedMap;
 use starts::Starts;
 use std::time::Duration;
@@ -60,6 +62,7 @@ pub struct Admission {
     /// Whether the member joined with an empty disk and has been lost ever since, and so has never
     /// voted.
     is_newcomer: bool,
+    only_voter: OnlyVoter,
     starts: Starts,
     initial: Configuration,
     files: Files,
@@ -95,6 +98,7 @@ impl Admission {
             disk: None,
             is_lost,
             is_newcomer: false,
+            only_voter: OnlyVoter::Confirmed,
             starts: Starts::default(),
             initial: initial.clone(),
             files: Files::default(),
@@ -138,6 +142,7 @@ impl Admission {
         admission.is_newcomer = registers::get(log, registers::NEWCOMER) == Some(1);
         admission.starts = Starts::recover(log, (me, disk), rng);
         admission.provisional = Provisional::recover(log);
+        admission.recover_only_voter(log, effects);
         admission
     }
 
@@ -145,7 +150,7 @@ impl Admission {
     #[must_use]
     #[inline]
     pub fn votes(&self) -> bool {
-        !self.is_lost && !self.is_empty()
+        !self.is_lost && !self.is_empty() && self.only_voter == OnlyVoter::Confirmed
     }
 
     /// Whether this member belongs to no ensemble yet.
@@ -380,7 +385,8 @@ impl Admission {
 
     /// Whether [`Admission::review`] may have something to do.
     pub(crate) fn needs_review(&self) -> bool {
-        self.is_empty() || self.is_upgrading() || self.starts.has_unrecorded
+        let is_waiting = self.only_voter != OnlyVoter::Confirmed;
+        self.is_empty() || self.is_upgrading() || self.starts.has_unrecorded || is_waiting
     }
 
     /// Founds the ensemble, completes its upgrade, or records the starts of lost members, if the
@@ -392,6 +398,7 @@ impl Admission {
         now: Time,
         effects: &mut Effects<'_>,
     ) {
+        self.review_only_voter(peers, members, effects);
         if self.may_found() {
             self.found(peers, now, effects);
         }

@@ -92,8 +92,9 @@ impl Admission {
             None => node == self.me && self.votes(),
         };
         // With two voters or a write quorum, fewer than a majority may suffice for a readmission.
+        let is_voter = self.votes() && members.is_voter(self.me);
         let may_readmit = members.is_quorum(has_vote)
-            || self.votes() && (members.voters().count() <= 2 || self.write_quorum != 0);
+            || is_voter && (members.voters().count() <= 2 || self.write_quorum != 0);
         let lost = || peers.iter().filter(|(_, peer)| !peer.votes());
         if may_readmit && self.disk.is_some() {
             lost().for_each(|(node, peer)| self.record_start(slot(*node), peer.start, effects));

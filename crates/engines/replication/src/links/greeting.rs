@@ -202,7 +202,8 @@ impl Links {
         if history != ours && history != 0 && ours != 0 && !are_identified {
             return Err(format!(
                 "its log began with another state, {history:#x}, than this member's, {ours:#x}: \
-                 move one's data from the other's source, with `quorate migrate --from-data`"
+                 move the data directories of the outdated member aside, or fill them from the \
+                 other's source with `quorate migrate --from-data`"
             ));
         }
         match to {

@@ -1,6 +1,6 @@
 //! Wiped, restored and foreign data directories, and loss of quorum.
 
-use super::{prepared, three, write};
+use super::{prepared, three, wait_for_voters, write};
 use crate::on_each_engine;
 use anyhow::{Result, ensure};
 use e2e::ensemble::Ensemble;
@@ -16,6 +16,9 @@ on_each_engine!(
     an_earlier_disk_and_a_lagging_member_wait_for_the_third,
     the_ensemble_resumes_when_two_missing_volumes_are_back,
     a_copy_that_is_started_elsewhere_does_not_dial_the_ensemble,
+    a_copy_with_the_same_file_does_not_dial_the_ensemble,
+    a_single_voter_with_an_observer_resumes_when_its_volume_is_back,
+    a_disk_from_before_the_growth_does_not_lead_alone,
     a_member_with_another_history_stops_and_keeps_its_files,
     a_restarted_member_keeps_the_writes_that_its_leader_lacks,
     copies_of_all_members_are_restored_with_recover,
@@ -83,15 +86,19 @@ fn an_emptied_member_and_a_lagging_one_wait_for_the_third(kind: &Kind) -> Result
 fn wait_until_the_start_is_stored(ensemble: &Ensemble) -> Result<()> {
     ensemble.all_have(&["/a"])?;
     if ensemble.kind(1).speaks_zookeepers() {
-        wait_for_generation(ensemble, 2)?;
+        wait_for_generation(ensemble, (1, 2), 2)?;
     }
     Ok(())
 }
 
-/// Waits until member 2 of a ZAB ensemble has stored this generation of member 3.
-fn wait_for_generation(ensemble: &Ensemble, generation: u64) -> Result<()> {
-    let file = ensemble.data_directory(1).join("version-2/ensembleState");
-    let line = format!("seen=3,{generation}\n");
+/// Waits until the member at index `n` of a ZAB ensemble has stored this generation of `other`.
+fn wait_for_generation(
+    ensemble: &Ensemble,
+    (n, other): (usize, usize),
+    generation: u64,
+) -> Result<()> {
+    let file = ensemble.data_directory(n).join("version-2/ensembleState");
+    let line = format!("seen={},{generation}\n", other + 1);
     wait_until(&line, || Ok(fs::read_to_string(&file)?.contains(&line)))
 }
 
@@ -100,8 +107,16 @@ fn an_earlier_disk_and_a_lagging_member_wait_for_the_third_over_zab() -> Result<
     an_earlier_disk_and_a_lagging_member_wait_for_the_third(&Kind::QUORATE)
 }
 
+#[test]
+fn the_ensemble_resumes_when_two_missing_volumes_are_back_over_zab() -> Result<()> {
+    the_ensemble_resumes_when_two_missing_volumes_are_back(&Kind::QUORATE)
+}
+
 fn the_ensemble_resumes_when_two_missing_volumes_are_back(kind: &Kind) -> Result<()> {
     let (mut ensemble, volumes) = (three(kind)?, tempfile::tempdir()?);
+    for n in [1, 2].into_iter().filter(|_| kind.speaks_zookeepers()) {
+        wait_for_generation(&ensemble, (0, n), 1)?;
+    }
     let volume = |n: usize| volumes.path().join(n.to_string());
     (0..3).try_for_each(|n| ensemble.kill(n))?;
     for n in [1, 2] {
@@ -137,7 +152,7 @@ fn a_restored_member_and_a_lagging_one_wait_for_the_third(kind: &Kind) -> Result
 fn an_earlier_disk_and_a_lagging_member_wait_for_the_third(kind: &Kind) -> Result<()> {
     let (mut ensemble, volume) = (three(kind)?, tempfile::tempdir()?);
     if kind.speaks_zookeepers() {
-        wait_for_generation(&ensemble, 1)?;
+        wait_for_generation(&ensemble, (1, 2), 1)?;
     }
     ensemble.stop(2)?;
     copy_directory(&ensemble.data_directory(2), volume.path())?;
@@ -163,6 +178,86 @@ fn a_copy_that_is_started_elsewhere_does_not_dial_the_ensemble(kind: &Kind) -> R
     }
     ensure!(test.paths(0).is_err(), "the copy has joined");
     Ok(())
+}
+
+/// The copy cannot bind its address. Here that is because the original has the port.
+fn a_copy_with_the_same_file_does_not_dial_the_ensemble(kind: &Kind) -> Result<()> {
+    let (mut ensemble, mut test) = (three(kind)?, prepared(kind, 3)?);
+    ensemble.stop(0)?;
+    copy_directory(&ensemble.data_directory(0), &test.data_directory(0))?;
+    ensemble.start_all()?;
+    for n in 0..3 {
+        let line = ensemble.server_line(n);
+        test.configure(0, line.split(';').next().unwrap_or_default());
+    }
+    test.start(0)?;
+    test.wait_for_log(0, "cannot bind the quorum or election port")?;
+    test.wait_for_log(0, NO_QUORUM)?;
+    ensure!(!test.log_text(0)?.contains("a peer has seen a later start"), "it has met a peer");
+    write(&ensemble, 0, "/b")
+}
+
+fn a_single_voter_with_an_observer_resumes_when_its_volume_is_back(kind: &Kind) -> Result<()> {
+    let (mut ensemble, volume) = (prepared(kind, 2)?, tempfile::tempdir()?);
+    let observer = ensemble.server_line(1) + ":observer";
+    (0..2).for_each(|n| ensemble.configure(n, &observer));
+    ensemble.start_all()?;
+    write(&ensemble, 0, "/a")?;
+    ensemble.stop(0)?;
+    copy_directory(&ensemble.data_directory(0), volume.path())?;
+    ensemble.replace_disk(0)?;
+    ensemble.configure(0, "quorate.bootstrap=never");
+    ensemble.start(0)?;
+    ensemble.wait_for_log(0, "its data directory was empty, and the ensemble has data")?;
+    ensemble.stop(0)?;
+    ensemble.replace_disk(0)?;
+    copy_directory(volume.path(), &ensemble.data_directory(0))?;
+    ensemble.start_all()?;
+    ensemble.all_have(&["/a"])
+}
+
+/// Three stopped members. Member 1 has its disk from the time when it was the only voter.
+fn with_disk_from_before_the_growth(kind: &Kind) -> Result<Ensemble> {
+    let (mut ensemble, copy) = (prepared(kind, 3)?, tempfile::tempdir()?);
+    ensemble.list(0, &[0]);
+    ensemble.start(0)?;
+    write(&ensemble, 0, "/a")?;
+    ensemble.stop(0)?;
+    copy_directory(&ensemble.data_directory(0), copy.path())?;
+    ensemble.list(0, &[0, 1, 2]);
+    (1..3).for_each(|n| ensemble.configure(n, "quorate.bootstrap=never"));
+    ensemble.start_all()?;
+    wait_for_voters(&ensemble, &[1, 2, 3])?;
+    write(&ensemble, 1, "/b")?;
+    (0..3).try_for_each(|n| ensemble.stop(n))?;
+    ensemble.replace_disk(0)?;
+    copy_directory(copy.path(), &ensemble.data_directory(0))?;
+    Ok(ensemble)
+}
+
+/// Paxos cannot tell the two histories apart by their ballots.
+#[test]
+fn a_disk_that_has_led_alone_with_its_old_file_diverges_over_paxos() -> Result<()> {
+    let mut ensemble = with_disk_from_before_the_growth(&Kind::PAXOS)?;
+    ensemble.list(0, &[0]);
+    ensemble.start(0)?;
+    write(&ensemble, 0, "/stale")?;
+    [1, 2].into_iter().try_for_each(|n| ensemble.start(n))?;
+    ensemble.wait_for_log(0, "this member has diverged")?;
+    ensemble.kill(0)?;
+    ensemble.list(0, &[0, 1, 2]);
+    ensemble.start_all()?;
+    ensemble.all_have(&["/a", "/b"])
+}
+
+fn a_disk_from_before_the_growth_does_not_lead_alone(kind: &Kind) -> Result<()> {
+    let mut ensemble = with_disk_from_before_the_growth(kind)?;
+    let logged = ensemble.log_text(0)?.len();
+    ensemble.start(0)?;
+    wait_until("it has no quorum", || Ok(ensemble.log_text(0)?[logged..].contains(NO_QUORUM)))?;
+    ensure!(ensemble.leaders().is_empty(), "it leads alone");
+    ensemble.start_all()?;
+    ensemble.all_have(&["/a", "/b"])
 }
 
 /// Members 2 and 3 are restored from copies of their disks. Each copy was taken after the member's
@@ -193,6 +288,8 @@ fn a_restarted_member_keeps_the_writes_that_its_leader_lacks(kind: &Kind) -> Res
     ensemble.kill(0)?;
     ensemble.start(0)?;
     wait_until("it says that it drops the write, or stops", || {
+        // If the restored members have reused a term, only the digest of a new session shows that.
+        ensemble.paths(1)?;
         let log = ensemble.log_text(0)?;
         Ok(log.contains("keeps a copy in version-2.dropped")
             || log.contains("A member has diverged"))

@@ -1,0 +1,64 @@
+//! The start of a member that was the only voter, and whose file now lists others.
+//!
+//! Either the ensemble is about to grow, or it has grown and the disk is from before that. In the
+//! second case the member would be a second leader, because its log asks for no other vote. It
+//! therefore withholds its vote until it has met a quorum of the file's voters, which reveals an
+//! outdated disk.
+
+use super::{Admission, Effects, Peers, notify, registers};
+use crate::configuration::Configuration;
+use broadcast::Log;
+use trace::Notice;
+
+/// Whether a member may rely on a log in which it is the only voter.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) enum OnlyVoter {
+    /// It may, or the question does not arise.
+    Confirmed,
+    /// The file has gained voters, and the log has not been compared with it yet.
+    Unchecked,
+    /// The member waits for a quorum of the file's voters.
+    Waiting,
+}
+
+impl Admission {
+    pub(super) fn recover_only_voter(&mut self, log: &Log, effects: &mut Effects<'_>) {
+        let was_alone = registers::get(log, registers::ALONE) == Some(1);
+        if self.initial.voters().eq([self.me]) {
+            if !was_alone {
+                self.set(registers::ALONE, 1, effects);
+            }
+        } else if was_alone {
+            self.only_voter = OnlyVoter::Unchecked;
+        }
+    }
+
+    pub(super) fn review_only_voter(
+        &mut self,
+        peers: &Peers<'_>,
+        members: &Configuration,
+        effects: &mut Effects<'_>,
+    ) {
+        if self.only_voter == OnlyVoter::Confirmed {
+            return;
+        }
+        if self.is_empty() || !members.voters().eq([self.me]) {
+            self.only_voter = OnlyVoter::Confirmed;
+            self.set(registers::ALONE, 0, effects);
+        } else if self.initial.is_quorum(|node| node == self.me || peers.contains_key(&node)) {
+            self.only_voter = OnlyVoter::Confirmed;
+        } else if self.only_voter == OnlyVoter::Unchecked {
+            self.only_voter = OnlyVoter::Waiting;
+            notify(Notice::VoteSuspended { reason: REASON }, effects.out);
+        }
+    }
+
+    /// Whether this member has been told that its disk is outdated, as opposed to new.
+    #[must_use]
+    pub fn has_outdated_disk(&self) -> bool {
+        self.is_lost && !self.is_joining()
+    }
+}
+
+const REASON: &str = "it was the only voter, and its file now lists others: start a quorum of \
+                      them, or remove their lines";
