@@ -214,8 +214,10 @@ impl Links {
 
     /// Dials every member that has no connection, except those whose retry delay is still running.
     pub fn dial(&mut self, members: &Configuration, now: Time, out: &mut Vec<Output>) {
-        self.retry.retain(|node, _| members.is_member(*node));
         self.note_unlisted(members);
+        let awaited = self.admission.awaited().filter(|_| members.voters().eq([self.me])).cloned();
+        let members = awaited.as_ref().unwrap_or(members);
+        self.retry.retain(|node, _| members.is_member(*node));
         let me = self.me;
         for node in members.members().filter(|node| *node != me) {
             let waits = self.retry.get(&node).is_some_and(|at| *at > now);
@@ -254,7 +256,9 @@ impl Links {
         // A member with a new disk dials even before it is added, to learn which ensemble it
         // belongs to, and to show that it is running.
         let belongs = members.is_member(self.me) || self.admission.is_joining();
-        let is_member = |node: NodeId| belongs && members.is_member(node);
+        let awaited = self.admission.awaited();
+        let is_awaited = |node| awaited.is_some_and(|file| file.is_member(node));
+        let is_member = |node: NodeId| belongs && members.is_member(node) || is_awaited(node);
         self.retry.retain(|node, _| is_member(*node));
         self.dial_at = self.dial_at.and(Some(Time::ZERO));
         let gone = self.dialled.iter().filter(|(node, _)| !is_member(**node));

@@ -53,6 +53,12 @@ impl Admission {
         }
     }
 
+    /// The members of the file, while this member waits for them. It dials them, because a new
+    /// member whose log began without this one would not dial it.
+    pub(crate) fn awaited(&self) -> Option<&Configuration> {
+        Some(&self.initial).filter(|_| self.only_voter != OnlyVoter::Confirmed)
+    }
+
     /// Whether this member has been told that its disk is outdated, as opposed to new.
     #[must_use]
     pub fn has_outdated_disk(&self) -> bool {
