@@ -70,6 +70,17 @@ impl Options {
     }
 }
 
+impl Site {
+    /// Takes the disk of `other`, and returns the site as it was. The clock, the settings and the
+    /// firewall belong to the machine, so they stay.
+    fn swap_volume(&mut self, mut other: Site) -> Site {
+        (other.start, other.clock) = (self.start, self.clock.clone());
+        other.keeper_config = Arc::clone(&self.keeper_config);
+        (other.cannot_dial_until, other.can_dial) = (self.cannot_dial_until, self.can_dial.clone());
+        std::mem::replace(self, other)
+    }
+}
+
 impl World {
     /// Whether every initial voter has served, so that the ensemble exists.
     fn is_founded(&self) -> bool {
@@ -183,9 +194,8 @@ impl World {
             let site = &mut self.sites[member];
             let (dirs, keeper) = (site.dirs.clone(), (*site.keeper_config).clone());
             let mut empty = Site::new(site.node, MetadataMode::Ordered, dirs, keeper);
-            (empty.start, empty.lost) = (site.start, true);
-            (empty.clock, empty.has_served) = (site.clock.clone(), true);
-            let own = std::mem::replace(site, empty);
+            (empty.lost, empty.has_served) = (true, true);
+            let own = site.swap_volume(empty);
             if self.options.ensemble.as_ref().is_some_and(|it| it.engine != Engine::Zab) {
                 self.operator.missing.push((member, own));
             }
@@ -198,12 +208,9 @@ impl World {
 
     /// Gives the members their missing volumes back.
     pub(crate) fn return_volumes(&mut self) {
-        for (member, mut own) in std::mem::take(&mut self.operator.missing) {
+        for (member, own) in std::mem::take(&mut self.operator.missing) {
             self.crash(member, false);
-            let site = &mut self.sites[member];
-            (own.start, own.clock) = (site.start, site.clock.clone());
-            own.keeper_config = Arc::clone(&site.keeper_config);
-            *site = own;
+            self.sites[member].swap_volume(own);
         }
     }
 

@@ -48,6 +48,7 @@ impl StartEngine for Config {
             bases: Vec::new(),
             lost: false,
             listed: None,
+            is_test_copy: false,
         };
         let member = FixedEngine::recover(&setup, self.me, &durable, Flaw::None, now, out);
         let (members, leader) = (self.members.clone(), setup.voters[0]);
