@@ -27,7 +27,7 @@ impl Log {
         }
     }
 
-    /// Has the host keep a copy if this run replaces a recovered item with another value.
+    /// Has the host keep a copy if this run replaces a recovered item, or a value before one.
     #[cold]
     pub(super) fn keep_replaced(
         &mut self,
@@ -38,11 +38,15 @@ impl Log {
         self.recovered.take_if(|votes| votes.last_slot <= self.chosen);
         let Some(RecoveredVotes { first_record, last_slot }) = self.recovered else { return };
         let mut open = run.seen().filter(|(slot, _)| (self.chosen + 1..=last_slot).contains(slot));
-        let replaces_item = open.any(|(slot, new)| {
-            let old = self.votes.from(slot).next().map(|vote| vote.value);
-            old.is_some_and(|old| old.item().is_some() && old.origin != new.origin)
+        let replaced = open.find(|(slot, new)| {
+            self.votes.from(*slot).next().is_some_and(|old| old.value.origin != new.origin)
         });
-        if replaces_item {
+        // An item is also void once the value before it is replaced, even if that is a no-op.
+        let drops_item = replaced.is_some_and(|(slot, _)| {
+            let mut rest = self.votes.from(slot).zip(slot..=last_slot);
+            rest.any(|(vote, _)| vote.value.item().is_some())
+        });
+        if drops_item {
             self.recovered = None;
             let value = (first_record - 1).cast_signed();
             journal.persist(Record::Register { name: DROPPED_AFTER, value }, out);
