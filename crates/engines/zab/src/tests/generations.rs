@@ -71,15 +71,21 @@ fn with_never_two_replaced_disks_do_not_elect_the_survivor() {
         let mut cluster = announced();
         write_without(&mut cluster, lagging);
         let volumes = [one, other].map(|id| (id, cluster.copy_disk(id)));
+        for id in [one, other] {
+            cluster.restart(id);
+            cluster.replace_disk(id);
+        }
         cluster.restart(lagging);
         for id in [one, other] {
-            cluster.replace_disk(id);
             cluster.restart(id);
             cluster.set_bootstrap(id, Bootstrap::Never);
         }
         cluster.run(ms(5_000));
         assert_eq!(cluster.serving(), []);
-        volumes.into_iter().for_each(|(id, volume)| cluster.restore_disk(id, volume));
+        for (id, volume) in volumes {
+            cluster.crash(id);
+            cluster.restore_disk(id, volume);
+        }
         cluster.start_and_elect(&[one, other]);
         cluster.settle();
         cluster.assert_all(&["a", "b"]);
