@@ -1,7 +1,7 @@
 //! Barriers: which clients wait, and for how long.
 
 use crate::Fixture;
-use quorate_client::{Error, Layout};
+use quorate_client::{Error, Layout, if_there};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -46,11 +46,13 @@ pub async fn members_begin_and_end_together(place: Fixture) {
     }
     tasks.join_all().await;
     let client = place.client().await;
-    assert_eq!(client.children("/a/double").await.unwrap(), Vec::<String>::new());
+    // A parent may be missing: a container is deleted, and a timeout can precede the creation.
+    let children = async |path| if_there(client.children(path).await).unwrap().unwrap_or_default();
+    assert_eq!(children("/a/double").await, Vec::<String>::new());
 
     let pair = client.double_barrier("/a/pair", 2).layout(Layout::Kazoo);
     assert!(pair.enter_within(MOMENT).await.unwrap().is_none());
-    while !client.children("/a/pair").await.unwrap().is_empty() {}
+    while !children("/a/pair").await.is_empty() {}
     let (one, two) = tokio::join!(pair.enter(), pair.enter());
     let (one, two) = (one.unwrap(), two.unwrap());
     client.delete(one.guard().path(), None).await.unwrap();
