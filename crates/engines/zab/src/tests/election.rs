@@ -278,17 +278,18 @@ fn election_ends_immediately_when_all_reachable_voters_agree() {
 
 #[test]
 fn member_with_lost_disk_is_not_elected_by_stale_votes() {
-    assert_not_elected_by_stale_votes(|cluster| cluster.lose_disk(2));
+    assert_not_elected_by_stale_votes(|cluster| cluster.lose_disk(2), (1, z(1, 5)));
+    assert_not_elected_by_stale_votes(|cluster| cluster.lose_disk(2), (0, 0));
 }
 
 #[test]
 fn member_with_an_earlier_history_is_not_elected_by_stale_votes() {
-    assert_not_elected_by_stale_votes(|cluster| cluster.crash(2));
-    assert_not_elected_by_stale_votes(|cluster| cluster.replace_disk(2));
+    assert_not_elected_by_stale_votes(|cluster| cluster.crash(2), (1, z(1, 5)));
+    assert_not_elected_by_stale_votes(|cluster| cluster.replace_disk(2), (1, z(1, 5)));
 }
 
 /// Members 1 and 3 still send the votes that they cast for member 2 before it lost entries.
-fn assert_not_elected_by_stale_votes(stop: fn(&mut Cluster)) {
+fn assert_not_elected_by_stale_votes(stop: fn(&mut Cluster), (epoch, zxid): (i64, i64)) {
     let mut cluster = Cluster::of(3);
     cluster.run(ms(10));
     cluster.crash(1);
@@ -301,7 +302,7 @@ fn assert_not_elected_by_stale_votes(stop: fn(&mut Cluster)) {
     for state in [Looking, Following] {
         for id in [1, 3] {
             let link = cluster.open(id, 2);
-            cluster.vote(id, link, state, (2, 1, 0x1_0000_0005, 7));
+            cluster.vote(id, link, state, (2, epoch, zxid, 7));
         }
         cluster.run(ms(1_000));
         assert_eq!(cluster.status(2).role, PeerState::Looking, "{state:?}");

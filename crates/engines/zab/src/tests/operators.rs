@@ -2,6 +2,7 @@
 
 use super::harness::{Cluster, Harness, members_text};
 use super::{guarded, ms, serving, settle_with_one_leader, z};
+use wire::quorum::{Notification, ServerState, put_notification};
 
 /// Restarts a member with a file that lists the voters 1 to `size`.
 fn edit(cluster: &mut Cluster, id: u64, size: u64) {
@@ -158,32 +159,35 @@ fn members_with_different_files_elect_one_that_all_files_list() {
     assert_eq!(cluster.elect(), 3);
 }
 
-/// ZooKeeper servers and earlier Quorate releases vote as if all members had the same configuration
-/// file.
 #[test]
 fn no_election_ends_while_others_could_elect_a_leader_under_another_file() {
-    use wire::quorum::{Notification, ServerState, put_notification};
+    assert_waits_for_peers_with_another_file(ServerState::Looking, &[3, 4, 5]);
+}
+
+#[test]
+fn no_election_ends_while_a_voter_with_another_file_has_a_leader() {
+    assert_waits_for_peers_with_another_file(ServerState::Following, &[3]);
+}
+
+/// ZooKeeper servers and earlier Quorate releases vote as if all members had the same configuration
+/// file. Member 3 is such a server, and supports member 5. Members 1 and 2 must not elect a leader
+/// until the last of the `connected` peers is gone.
+fn assert_waits_for_peers_with_another_file(state: ServerState, connected: &[u64]) {
     let mut cluster = guarded(3);
     (3..=5).for_each(|id| cluster.play(id));
     cluster.restart(2);
     let text = members_text(&[1, 2, 3, 4, 5]);
-    let mut vote = Vec::new();
-    let (state, config) = (ServerState::Looking, Some(&text[..]));
-    let for_5 = Notification {
-        state,
-        leader: 5,
-        zxid: 0,
-        election_epoch: 1,
-        peer_epoch: 0,
-        version: 2,
-        config,
-    };
+    let (mut vote, config) = (Vec::new(), Some(&text[..]));
+    let (leader, election_epoch) = (5, 1);
+    let for_5 =
+        Notification { state, leader, zxid: 0, election_epoch, peer_epoch: 0, version: 2, config };
     put_notification(&mut vote, &for_5);
-    let links = [3, 4, 5].map(|id| cluster.open(id, 2));
-    cluster.send(3, links[0], &vote);
+    let mut links: Vec<_> = connected.iter().map(|id| (*id, cluster.open(*id, 2))).collect();
+    cluster.send(3, links[0].1, &vote);
     cluster.restart(1);
     cluster.run(ms(5_000));
     assert_eq!(cluster.count(2, "the election is decided"), 0);
-    cluster.hang_up(5, links[2]);
+    let (last, link) = links.pop().expect("one is connected");
+    cluster.hang_up(last, link);
     cluster.until("1 and 2 have a leader", |cluster| cluster.leader() == Some(2));
 }
