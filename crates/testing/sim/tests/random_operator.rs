@@ -38,6 +38,22 @@ fn totem_keeps_one_history() {
     keeps_one_history(EngineKind::Totem);
 }
 
+/// A single voter waits for new members whose logs began without it.
+#[test]
+fn a_single_voter_dials_the_voters_that_it_waits_for() {
+    let seed = 8_200_131;
+    campaign(seed..seed + 1, 1, |seed| {
+        members_over(EngineKind::Raft, seed).with_random_operator(seed)
+    });
+}
+
+/// A new leader replaces the no-op that follows a reconfiguration, which voids the later items.
+#[test]
+fn paxos_keeps_the_items_after_a_replaced_no_op() {
+    let seed = 8_200_052;
+    campaign(seed..seed + 1, 1, |seed| members_over(EngineKind::Paxos, seed));
+}
+
 /// An isolated leader logs writes that never commit. For a moment after the next election, it has
 /// more transactions than the members that hold the committed ones.
 #[test]
