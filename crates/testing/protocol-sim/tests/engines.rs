@@ -103,6 +103,13 @@ fn a_new_disk_keeps_its_vote_after_a_restart() {
     assert!(report.violation.is_none(), "{}", explain(&report, &simulate::<ZabSubject>));
 }
 
+/// The leader needs a voter that lacks 6,000 entries, and can send it only six per second.
+#[test]
+fn a_voter_that_catches_up_slowly_counts_as_progress() {
+    let report = run_seed::<RaftSubject>(8_210_023);
+    assert!(report.violation.is_none(), "{}", explain(&report, &simulate::<RaftSubject>));
+}
+
 #[test]
 #[ignore = "long"]
 fn fixed_seeds_of_raft_pass() {

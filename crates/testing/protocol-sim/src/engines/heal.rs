@@ -24,7 +24,8 @@ pub(crate) enum Phase {
 ///
 /// These entries are the backlog. A member that is not needed for any quorum can lag by any number
 /// of entries, and the further it lags, the longer it takes to catch up. So the time limit restarts
-/// whenever the slowest member applies more of the backlog. Entries logged later do not restart
+/// whenever the slowest member applies more of the backlog, or the members log more of it: a new
+/// leader commits nothing until a lagging voter has caught up. Entries logged later do not restart
 /// the limit, so the total wait is finite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Progress {
@@ -32,7 +33,9 @@ pub(crate) struct Progress {
     backlog: Zxid,
     /// How much of the backlog all members have applied.
     applied: Zxid,
-    /// When `applied` last grew, or the faults ended.
+    /// The sum over the members of the last entry of the backlog that each has logged.
+    logged: i128,
+    /// When `applied` or `logged` last grew, or the faults ended.
     since: Time,
 }
 
@@ -50,7 +53,7 @@ impl World {
     fn no_progress(&self) -> Progress {
         let logged = self.members.iter().map(|member| member.host.disk.live.tip().0);
         let backlog = logged.fold(self.judge.zxid_of(self.judge.frontier()), Zxid::max);
-        Progress { backlog, applied: Zxid::ZERO, since: self.now }
+        Progress { backlog, applied: Zxid::ZERO, logged: 0, since: self.now }
     }
 
     /// Ends all faults of the core, and partitions the other members from it.
@@ -185,8 +188,11 @@ impl World {
         };
         let slowest = serving.iter().map(|member| self.members[*member].host.state.last).min();
         let applied = slowest.unwrap_or(Zxid::ZERO).min(progress.backlog);
-        if applied > progress.applied {
-            (progress.applied, progress.since) = (applied, self.now);
+        let tips = serving.iter().map(|member| self.members[*member].host.disk.live.tip().0);
+        let logged = tips.map(|tip| i128::from(tip.min(progress.backlog).0)).sum();
+        if applied > progress.applied || logged > progress.logged {
+            progress.applied = progress.applied.max(applied);
+            (progress.logged, progress.since) = (progress.logged.max(logged), self.now);
         }
         let took = self.now.since(progress.since);
         let is_asked = |probe: &Probe| serving.contains(&probe.member);
