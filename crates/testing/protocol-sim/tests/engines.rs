@@ -59,7 +59,7 @@ fn fixed_seeds_of_zab_pass() {
 #[ignore = "long"]
 fn a_reconfiguration_that_was_never_decided_stays_void() {
     use Fault::{IsolateLeader, MassRestart, Reconfigure};
-    let campaign = Campaign { from: 0, seeds: 80, threads: 2, twice: 0, failures_max: 1 };
+    let campaign = Campaign { from: 0, seeds: 400, threads: 2, twice: 0, failures_max: 1 };
     let (_, failed) = campaign.run(|seed| {
         run_planned::<ZabSubject>(seed, |options, unit| {
             let restart = if seed % 4 == 0 { unit * 7 } else { options.sync / 2 };
@@ -113,7 +113,7 @@ fn a_voter_that_catches_up_slowly_counts_as_progress() {
 #[test]
 #[ignore = "long"]
 fn fixed_seeds_of_raft_pass() {
-    let counts = passing::<RaftSubject>(150, 50);
+    let counts = passing::<RaftSubject>(400, 50);
     assert!(counts.decided > 10_000 && counts.crashes > 1000 && counts.transfers > 100, "{counts}");
     assert!(counts.changes > 50 && counts.reads > 1000 && counts.wiped_voters > 50, "{counts}");
     assert!(
