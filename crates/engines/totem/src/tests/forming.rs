@@ -254,3 +254,21 @@ fn late_join_that_bans_a_member_does_not_break_the_next_ring() {
     cluster.run(ms(5000));
     assert_eq!(cluster.gatherings(), before);
 }
+
+#[test]
+fn a_banned_node_bans_the_other_for_the_same_time() {
+    let mut cluster = Cluster::new(2, 0);
+    cluster.start(1);
+    cluster.run(ms(5000));
+    let [from, me] = [0, 1].map(id);
+    let join = Join {
+        nodes: [from, me].into(),
+        failed: [me].into(),
+        hears: [from].into(),
+        expelled: [(me, 400)].into(),
+        highest: 0,
+    };
+    cluster.handle(1, Input::Received { from, datagram: Message::Join(join).encode() });
+    let until = cluster.member(1).expelled.get(&from).map(|ban| ban.until);
+    assert_eq!(until, Some(cluster.now + ms(400)));
+}
