@@ -54,6 +54,13 @@ fn paxos_keeps_the_items_after_a_replaced_no_op() {
     campaign(seed..seed + 1, 1, |seed| members_over(EngineKind::Paxos, seed));
 }
 
+/// A removed voter restarts with the new file after a power loss, so its old connection never closed.
+#[test]
+fn zab_forgets_the_old_file_of_a_removed_voter() {
+    let seed = 8_204_046;
+    campaign(seed..seed + 1, 1, |seed| members_over(EngineKind::Zab, seed));
+}
+
 /// An isolated leader logs writes that never commit. For a moment after the next election, it has
 /// more transactions than the members that hold the committed ones.
 #[test]

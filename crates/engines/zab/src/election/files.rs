@@ -69,7 +69,8 @@ impl Core {
     /// Records the voter list from a notification. Returns whether this reveals a new difference
     /// from this member's list.
     pub(crate) fn note_file(&mut self, from: NodeId, text: &str, out: &mut Vec<Output>) -> bool {
-        if self.reconfig || !self.ensemble.is_voter(from) {
+        // A list stays recorded when its member stops being a voter, so it must stay up to date.
+        if self.reconfig || !(self.ensemble.is_voter(from) || self.other_files.differs(from)) {
             return false;
         }
         let ours = &self.ensemble.committed;
