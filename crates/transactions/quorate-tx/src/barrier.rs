@@ -1,12 +1,15 @@
 //! A table that makes a TCC or saga service safe against repeated, missing and late calls.
 //!
-//! Call the barrier first in the local transaction that does the work, and commit that transaction
-//! whatever the [`Verdict`] is. A cancel call inserts its own row, and also the row that the
+//! [`Barrier::handle_postgres`] and [`Barrier::handle_mysql`] run the work of a call in a local
+//! transaction that also records the call. A cancel call inserts its own row, and also the row that the
 //! matching try call inserts. The primary key therefore serializes the two calls, even when they
 //! run at the same time.
 
 use crate::is_name;
+use crate::postgres::{GUARD, RELEASE};
+use mysql_async::TxOpts;
 use mysql_async::prelude::Queryable;
+use std::ops::Range;
 
 /// Creates the table in PostgreSQL.
 pub const POSTGRES_TABLE: &str = "CREATE TABLE IF NOT EXISTS quorate_barrier (
@@ -40,6 +43,17 @@ pub enum Verdict {
     Refuse,
 }
 
+impl Verdict {
+    /// The status of a call without work.
+    fn status(self) -> Option<u16> {
+        match self {
+            Verdict::Run => None,
+            Verdict::Skip => Some(200),
+            Verdict::Refuse => Some(409),
+        }
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Action {
     Try,
@@ -64,7 +78,66 @@ impl Barrier {
         (is_name(transaction) && is_name(step)).then_some(Barrier { key, action })
     }
 
-    /// Checks the barrier within a PostgreSQL transaction.
+    /// Runs `work` in a transaction unless the call must be skipped, and returns the HTTP status to
+    /// respond with. The transaction commits only if `work` returns a 2xx status.
+    ///
+    /// # Errors
+    /// If `work` or the database fails, or `work` has ignored an error or ended the transaction.
+    /// Respond with 500 then.
+    pub async fn handle_postgres<E: From<tokio_postgres::Error>>(
+        &self,
+        client: &mut tokio_postgres::Client,
+        work: impl AsyncFnOnce(&mut tokio_postgres::Transaction<'_>) -> Result<u16, E>,
+    ) -> Result<u16, E> {
+        let mut transaction = client.transaction().await?;
+        transaction.batch_execute(GUARD).await?;
+        let status = match self.postgres(&transaction).await?.status() {
+            Some(status) => status,
+            None => work(&mut transaction).await?,
+        };
+        if SUCCESS.contains(&status) {
+            transaction.batch_execute(RELEASE).await?;
+            transaction.commit().await?;
+        }
+        Ok(status)
+    }
+
+    /// Like [`Barrier::handle_postgres`], for MariaDB and MySQL. Autocommit is off during the call,
+    /// so do not reuse the connection if the future is dropped. A pool resets it by default.
+    ///
+    /// # Errors
+    /// If `work` or the database fails, or a deadlock or `work` has ended the transaction. Respond
+    /// with 500 then.
+    pub async fn handle_mysql<E: From<mysql_async::Error>>(
+        &self,
+        connection: &mut mysql_async::Conn,
+        work: impl AsyncFnOnce(&mut mysql_async::Transaction<'_>) -> Result<u16, E>,
+    ) -> Result<u16, E> {
+        // After a deadlock, a statement that is retried must not commit by itself.
+        connection.query_drop("SET @quorate_autocommit = @@autocommit, autocommit = 0").await?;
+        let handled = async {
+            let mut transaction = connection.start_transaction(TxOpts::default()).await?;
+            transaction.query_drop("SAVEPOINT quorate_guard").await?;
+            let status = match self.mysql(&mut transaction).await?.status() {
+                Some(status) => status,
+                None => work(&mut transaction).await?,
+            };
+            if SUCCESS.contains(&status) {
+                transaction.query_drop("RELEASE SAVEPOINT quorate_guard").await?;
+                transaction.commit().await?;
+            }
+            Ok::<_, E>(status)
+        };
+        let status = handled.await;
+        let restored =
+            connection.query_drop("ROLLBACK; SET autocommit = @quorate_autocommit").await;
+        let status = status?;
+        restored?;
+        Ok(status)
+    }
+
+    /// Checks the barrier within a PostgreSQL transaction. Call it first, and commit whatever the
+    /// verdict is. Roll back if the service refuses the call, and after any error.
     ///
     /// # Errors
     /// If the database fails. In that case, roll back and respond with 500.
@@ -85,7 +158,8 @@ impl Barrier {
         Ok(self.verdict(&counts))
     }
 
-    /// Checks the barrier within a MariaDB or MySQL transaction.
+    /// Like [`Barrier::postgres`], for MariaDB and MySQL. A deadlock also rolls back the barrier's
+    /// rows, so retry the whole transaction, never a single statement.
     ///
     /// # Errors
     /// If the database fails. In that case, roll back and respond with 500.
@@ -132,3 +206,5 @@ impl Barrier {
         }
     }
 }
+
+const SUCCESS: Range<u16> = 200..300;

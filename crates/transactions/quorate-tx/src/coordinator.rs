@@ -1,5 +1,6 @@
 //! The coordinator, through which a process runs its transactions.
 
+use crate::branch_errors::BranchErrors;
 use crate::ledger::Ledger;
 use crate::marks::Retention;
 use crate::recover::{self, Sweep};
@@ -34,6 +35,7 @@ pub(crate) struct Shared {
     under_way: Mutex<SortedMap<Id, Instant>>,
     pub(crate) sweep: tokio::sync::Mutex<Sweep>,
     pub(crate) figures: Figures,
+    pub(crate) errors: BranchErrors,
 }
 
 /// The settings of a [`Coordinator`].
@@ -67,6 +69,12 @@ impl Session {
     #[must_use]
     pub fn root(&self) -> &str {
         &self.0.root
+    }
+
+    /// The label of this process.
+    #[must_use]
+    pub fn label(&self) -> &str {
+        &self.0.label
     }
 
     /// The path of a znode that exists only as long as this transaction can still commit. If a
@@ -268,6 +276,7 @@ impl Setup {
                 under_way: Mutex::default(),
                 sweep: tokio::sync::Mutex::default(),
                 figures: Figures::default(),
+                errors: BranchErrors::default(),
             });
             if let Some(every) = self.sweep_every {
                 tokio::spawn(boxed(recover::keep_sweeping(Arc::downgrade(&shared), every)));

@@ -2,6 +2,7 @@
 //! commands (`Order`).
 
 use crate::coordinator::UnderWay;
+use crate::error::ENDED_EARLY;
 use crate::marks::Mark;
 use crate::record::Record;
 use crate::seat::Seat;
@@ -139,6 +140,10 @@ impl Drive {
                 }
             }));
         }
+        if let Some(failure) = slot.finish_failure() {
+            let (id, database) = (self.under_way.id, slot.part().place.name);
+            self.under_way.shared.errors.note((id, branch), &database, &failure);
+        }
         self.slots[branch] = Some(slot);
     }
 
@@ -146,13 +151,20 @@ impl Drive {
         let answer = match answer {
             Answer::Committed => Ok(Committed::Everywhere),
             Answer::Committing => Ok(Committed::BeingFinished),
-            Answer::Aborted(why) => Err(Error::Aborted(self.reason(why))),
+            Answer::Aborted(why) => Err(match self.reason(why) {
+                Abort::Database { database, failure: Failure::Refused(text) }
+                    if text == ENDED_EARLY =>
+                {
+                    Error::BranchEnded { database }
+                }
+                reason => Error::Aborted(reason),
+            }),
             Answer::Unknown => Err(Error::Unknown { id: show_id(self.under_way.id) }),
         };
         let figures = &self.under_way.shared.figures;
         let figure = match answer {
             Ok(_) => &figures.committed,
-            Err(Error::Aborted(_)) => &figures.aborted,
+            Err(Error::Aborted(_) | Error::BranchEnded { .. }) => &figures.aborted,
             Err(_) => &figures.unknown,
         };
         figure.fetch_add(1, Ordering::Relaxed);

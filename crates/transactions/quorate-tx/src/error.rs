@@ -24,6 +24,13 @@ pub enum Error {
     /// The transaction was rolled back, and had no effect.
     #[error("rolled back: {0}")]
     Aborted(Abort),
+    /// The program has ended the transaction of a branch itself, with `COMMIT` or `ROLLBACK`. The
+    /// other branches were rolled back, but statements on that connection may have committed.
+    #[error("{database}: {ENDED_EARLY}, and its statements may have committed")]
+    BranchEnded {
+        /// The name of the database.
+        database: String,
+    },
     /// The transaction is in progress in a live process, which may not have prepared all branches.
     /// It can be rolled back manually, but not committed.
     #[error("transaction {id} is in progress in a live process: it can only be aborted")]
@@ -92,3 +99,6 @@ pub(crate) fn resource_name(name: &str) -> Result<String, SetupError> {
     }
     Ok(name.to_owned())
 }
+
+/// The text of the failure that becomes [`Error::BranchEnded`].
+pub(crate) const ENDED_EARLY: &str = "the program has ended the transaction of the branch";

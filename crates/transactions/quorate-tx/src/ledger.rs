@@ -7,6 +7,7 @@
 //! | `ROOT/log/N/M` | the outcome of transaction N-M |
 //! | `ROOT/outcomes/N` | the outcomes of epoch N after their records are deleted: see `marks` |
 //! | `ROOT/reports/N-M` | a report for the operator about transaction N-M |
+//! | `ROOT/errors/N` | ephemeral: the errors of process N in finishing branches |
 //! | `ROOT/fence` | written before a read that must not miss a record |
 
 use crate::marks::{Mark, Retention};
@@ -31,6 +32,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 #[derive(Debug)]
 pub(crate) struct Ledger {
     pub(crate) root: String,
+    pub(crate) label: String,
     pub(crate) retention: Retention,
     seat: watch::Receiver<Taken>,
     mine: Mutex<SortedSet<(Domain, u64)>>,
@@ -51,7 +53,8 @@ impl Ledger {
         let (seats, seat) = watch::channel(Err(None));
         let (writing, written) = mpsc::unbounded_channel();
         let (root, mine) = (root.to_owned(), Mutex::default());
-        let ledger = Arc::new(Ledger { root, retention, seat, mine, writing });
+        let ledger =
+            Arc::new(Ledger { root, label: label.to_owned(), retention, seat, mine, writing });
         tokio::spawn(boxed(seat::keep(Arc::downgrade(&ledger), builder, label.to_owned(), seats)));
         tokio::spawn(boxed(writer::run(Arc::downgrade(&ledger), written)));
         ledger
@@ -202,7 +205,11 @@ impl Ledger {
 
     /// The names and data of all children of a znode. A child that is deleted concurrently is
     /// skipped.
-    async fn texts(&self, client: &Client, folder: &str) -> Result<Vec<(String, String)>, Error> {
+    pub(crate) async fn texts(
+        &self,
+        client: &Client,
+        folder: &str,
+    ) -> Result<Vec<(String, String)>, Error> {
         let folder = format!("{}/{folder}", self.root);
         let names = client.children(&folder).await?;
         let reads: Vec<_> =

@@ -33,6 +33,12 @@ pub struct Sql {
 pub struct Statements {
     /// To run before the work.
     pub begin: Vec<String>,
+    /// To run after `begin` and any `SET TRANSACTION`. They are optional, and make the database
+    /// refuse a `COMMIT` in the work.
+    pub guard: Vec<String>,
+    /// To run before `prepare` if `guard` was run. They fail if the work has ended the branch's
+    /// transaction, and they undo a `SET ROLE`.
+    pub release: Vec<String>,
     /// To run after the work, before the transaction commits.
     pub prepare: Vec<String>,
     /// To run instead of `prepare` if the work has failed. If one of these fails too, close the
@@ -52,13 +58,20 @@ impl Lent<Postgres> {
     /// The statements for this branch, without a limit on the client's idle time.
     #[must_use]
     pub fn sql(branch: &BranchName) -> Sql {
-        Postgres::statements(branch, None).into()
+        Postgres::statements(branch, None, "").into()
     }
 
     /// The statements for this branch. The database disconnects a client that is idle for `time`.
     #[must_use]
     pub fn statements(branch: &BranchName, time: Duration) -> Statements {
-        Postgres::statements(branch, Some(time))
+        Postgres::statements(branch, Some(time), "")
+    }
+
+    /// Like [`Lent::<Postgres>::statements`], for a branch that has begun. [`Statements::release`] switches
+    /// to the role of this process, which can then finish it even after the client's `SET ROLE`.
+    #[must_use]
+    pub fn statements_for_own_role(&self, branch: &BranchName, time: Duration) -> Statements {
+        self.0.statements_for_own_role(branch, time)
     }
 }
 

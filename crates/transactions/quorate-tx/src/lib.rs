@@ -43,6 +43,7 @@
 //!   finish it.
 
 pub mod barrier;
+mod branch_errors;
 mod coordinator;
 mod drive;
 mod error;
@@ -68,6 +69,7 @@ mod writer;
 
 pub use atomic_commit::Outcome;
 pub use atomic_commit::sweep::Id;
+pub use branch_errors::BranchError;
 pub use coordinator::{Coordinator, Figures, Session, Setup};
 pub use error::{Abort, Error, SetupError, is_name};
 pub use lent::{Lent, Sql, Statements};

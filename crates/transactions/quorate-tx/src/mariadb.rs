@@ -15,17 +15,20 @@
 //! branch while the lock is held.
 
 mod dialect;
+mod identity;
+mod statements;
 
-use crate::error::{SetupError, resource_name};
+use crate::error::{ENDED_EARLY, SetupError, resource_name};
 use crate::pool::{Driver, Fault, Lease, Pool, Rows, first, pairs};
 use crate::resource::LastSeen;
 use crate::trust;
-use crate::{Advice, BranchName, Failure, Found, Listing, Prepared, Resource, Statements};
+use crate::{Advice, BranchName, Failure, Found, Listing, Prepared, Resource};
 use atomic_commit::Outcome;
 use base::Boxed;
 use dialect::{
     DETACHED, DUPLICATE_XID, DURABILITY, ENDS, FORMAT, IDLE_LIMIT, LIST, OLDEST, PREPARE,
-    RESOURCE_MANAGER_ERROR, ROLLED_BACK, UNKNOWN_CONNECTION, UNKNOWN_XID, VARIABLES, WAITING,
+    RESOURCE_MANAGER_ERROR, ROLLED_BACK, UNKNOWN_CONNECTION, UNKNOWN_SAVEPOINT, UNKNOWN_XID,
+    VARIABLES, WAITING,
 };
 use mysql_async::prelude::Queryable;
 use mysql_async::{Conn, Error, Opts, OptsBuilder, Row, Value};
@@ -130,41 +133,6 @@ impl MariaDb {
         MariaDb { reads_only: true, ..self.clone() }
     }
 
-    /// The statements with which a client works on a branch on its own connection.
-    pub(crate) fn statements(branch: &BranchName, time: Option<Duration>) -> Statements {
-        let xid = xid(branch);
-        let limit = time.map_or("@@wait_timeout".to_owned(), |time| seconds(time).to_string());
-        // Do not wait for the lock. It is already taken only if a second client is running the same
-        // branch.
-        let enter = format!(
-            "SET @quorate_lock = GET_LOCK('{branch}', 0), @quorate_wait_timeout = @@wait_timeout, \
-             SESSION wait_timeout = {limit}"
-        );
-        let leave = format!(
-            "SET @quorate_lock = RELEASE_LOCK('{branch}'), \
-             SESSION wait_timeout = CAST(COALESCE(@quorate_wait_timeout, @@wait_timeout) AS UNSIGNED)"
-        );
-        // This does nothing once the branch is prepared, because no transaction is open then.
-        let roll_back = format!(
-            "/*M! BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END; \
-             IF @@in_transaction THEN XA END {xid}; XA ROLLBACK {xid}; END IF; END */"
-        );
-        let end = format!("XA END {xid}");
-        Statements {
-            begin: vec![format!("XA START {xid}"), enter],
-            prepare: vec![end.clone(), format!("{PREPARE} {xid}"), leave.clone()],
-            // MySQL has no conditionals outside of stored programs. On MySQL the first statement
-            // fails unless the branch is open, and the client must not run the second statement
-            // after such a failure.
-            abandon: vec![
-                format!("{roll_back} /*!80000 {end} */"),
-                format!("/*M! DO 0 */ /*!80000 XA ROLLBACK {xid} */"),
-                leave.clone(),
-            ],
-            roll_back: vec![roll_back, leave],
-        }
-    }
-
     /// The name under which the branch is listed, and whether a client is still preparing it.
     async fn look_for(&self, branch: &BranchName) -> Result<Option<(BranchName, bool)>, Failure> {
         // Check the lock after listing the branches. A client takes the lock before it prepares its
@@ -227,7 +195,7 @@ impl Driver for Server {
                             xa_detach_on_prepare = ON";
                 return Err(Fault { code: String::new(), failure: Failure::Refused(text.into()) });
             }
-            link.identity = identity(&rows);
+            link.identity = identity::read(&mut link, &rows).await?;
             self.identity.set(&link.identity);
             Ok(link)
         })
@@ -271,15 +239,17 @@ impl Resource for MariaDb {
     }
 
     async fn identity(&self) -> Result<String, Failure> {
-        match self.pool.driver.identity.get() {
-            Some(identity) => Ok(identity),
-            None => Ok(identity(&self.pool.query(VARIABLES).await?)),
+        if self.pool.driver.identity.get().is_none() {
+            self.pool.query("DO 0").await?; // connects
         }
+        Ok(self.pool.driver.identity.get().unwrap_or_default())
     }
 
     async fn begin(&self, branch: &BranchName, time: Duration) -> Result<MariaDbWork, Failure> {
         let (stage, begin) = match self.reads_only {
-            true => (Stage::Reads, "START TRANSACTION READ ONLY".to_owned()),
+            true => {
+                (Stage::Reads, "START TRANSACTION READ ONLY; SAVEPOINT quorate_guard".to_owned())
+            }
             false => (Stage::Works, format!("XA START {}", xid(branch))),
         };
         // If this process hangs, the idle timeout makes the database release the branch's locks.
@@ -296,7 +266,16 @@ impl Resource for MariaDb {
         work: &mut MariaDbWork,
         _branch: &BranchName,
     ) -> Result<bool, Failure> {
-        Ok(work.stage != Stage::Reads)
+        if work.stage != Stage::Reads {
+            return Ok(true);
+        }
+        // Without XA the program can end the transaction and then write, which removes the savepoint.
+        match work.lease.run("RELEASE SAVEPOINT quorate_guard").await {
+            Err(fault) if fault.code == UNKNOWN_SAVEPOINT => {
+                Err(Failure::Refused(ENDED_EARLY.to_owned()))
+            }
+            released => Ok(released.map(|_| false)?),
+        }
     }
 
     async fn prepare(
@@ -391,6 +370,8 @@ impl Resource for MariaDb {
             let text = "a machine crash loses committed transactions; set it to 1";
             advice.warnings.push(format!("innodb_flush_log_at_trx_commit: {text}"));
         }
+        let variables = self.pool.query(VARIABLES).await?;
+        advice.warnings.extend(identity::warning(&self.identity().await?, &variables));
         // The following queries need the PROCESS privilege, so ignore their errors.
         advice.waiting = pairs(self.pool.query(WAITING).await.unwrap_or_default());
         let listed = self.prepared().await?.len();
@@ -422,14 +403,6 @@ fn found(answer: Result<Rows, Fault>) -> Result<Found, Failure> {
 
 fn variable<'a>(rows: &'a Rows, name: &str) -> &'a str {
     rows.iter().find(|row| row.len() == 2 && row[0] == name).map_or("", |row| &row[1])
-}
-
-/// The server's identity: MariaDB's `server_uid`, MySQL's `server_uuid`, or else its address.
-fn identity(rows: &Rows) -> String {
-    match (variable(rows, "server_uid"), variable(rows, "server_uuid")) {
-        ("", "") => format!("{}:{}", variable(rows, "hostname"), variable(rows, "port")),
-        ("", id) | (id, _) => id.to_owned(),
-    }
 }
 
 /// The XID of a branch, in the syntax of `XA` statements.

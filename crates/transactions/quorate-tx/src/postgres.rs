@@ -3,11 +3,15 @@
 //! All statements use the simple query protocol, and no setting outlasts its transaction, so that
 //! PgBouncer may be in transaction mode.
 
-use crate::error::{SetupError, resource_name};
+mod branch;
+
+pub(crate) use branch::{GUARD, RELEASE};
+
+use crate::error::{ENDED_EARLY, SetupError, resource_name};
 use crate::pool::{Driver, Fault, Lease, Pool, Rows, first, pairs};
 use crate::resource::LastSeen;
 use crate::trust;
-use crate::{Advice, BranchName, Failure, Found, Listing, Prepared, Resource, Statements};
+use crate::{Advice, BranchName, Failure, Found, Listing, Prepared, Resource};
 use atomic_commit::Outcome;
 use base::{Boxed, boxed};
 use std::fmt;
@@ -37,6 +41,7 @@ struct Server {
     /// Statements to run on each new connection.
     setup: String,
     identity: LastSeen,
+    role: LastSeen,
     /// Whether the last transaction wrote anything. If so, the next transaction is assumed to write
     /// too. The assumption saves a round trip; if it is wrong, a read-only branch is prepared
     /// needlessly.
@@ -94,19 +99,14 @@ impl Postgres {
         let tls = if is_secure { trust::config(root.as_deref()) } else { trust::nobody() };
         let tls = MakeRustlsConnect::new(tls.map_err(fail)?);
         let (identity, writes) = (LastSeen::default(), AtomicBool::new(true));
-        let server = Server { name, config, tls, setup: setup.to_owned(), identity, writes };
+        let (setup, role) = (setup.to_owned(), LastSeen::default());
+        let server = Server { name, config, tls, setup, identity, role, writes };
         Ok(Postgres { pool: Pool::new(server, connections_max) })
     }
 
-    /// The statements with which a client works on a branch on its own connection.
-    pub(crate) fn statements(branch: &BranchName, time: Option<Duration>) -> Statements {
-        // SET takes no snapshot, so the client can still choose an isolation level.
-        let mut begin =
-            vec!["BEGIN".to_owned(), format!("SET LOCAL application_name = '{branch}'")];
-        begin.extend(time.map(idle_limit));
-        let roll_back = vec!["ROLLBACK".to_owned()];
-        let prepare = vec![format!("PREPARE TRANSACTION '{branch}'")];
-        Statements { begin, prepare, abandon: roll_back.clone(), roll_back }
+    /// The role that must own a prepared branch, quoted; empty if this process may finish any.
+    fn role(&self) -> String {
+        self.pool.driver.role.get().unwrap_or_default()
     }
 
     /// The outcome of the PostgreSQL transaction with this ID. `None` if the ID is too old.
@@ -130,11 +130,16 @@ impl Postgres {
         Err(Failure::Unclear("its transaction is still in progress".to_owned()))
     }
 
-    /// Queries the transaction ID, and runs `command` in the same request. The query also detects a
-    /// transaction in which an earlier statement has failed. In such a transaction the query
-    /// returns an error, whereas `PREPARE TRANSACTION` and `COMMIT` would silently roll back.
-    async fn end_with(&self, work: &mut PostgresWork, command: &str) -> Result<(), Failure> {
-        let rows = work.lease.run(&format!("SELECT txid_current_if_assigned(); {command}")).await?;
+    /// Checks that the connection is still in the branch, queries the transaction ID, and runs
+    /// `command`, all in one request.
+    async fn end_with(
+        &self,
+        (work, branch): (&mut PostgresWork, &BranchName),
+        command: &str,
+    ) -> Result<(), Failure> {
+        let sql =
+            format!("{}; SELECT txid_current_if_assigned(); {command}", branch::check(branch));
+        let rows = work.lease.run(&sql).await?;
         first(&rows).clone_into(&mut work.number);
         self.pool.driver.writes.store(!work.number.is_empty(), Ordering::Relaxed);
         Ok(())
@@ -151,6 +156,7 @@ impl Driver for Server {
             if !self.setup.is_empty() {
                 Server::run(&mut client, &self.setup).await?;
             }
+            self.role.set(first(&Server::run(&mut client, ROLE).await?));
             self.identity.set(first(&Server::run(&mut client, IDENTITY).await?));
             Ok(client)
         })
@@ -186,20 +192,20 @@ impl Resource for Postgres {
         }
     }
 
-    async fn begin(&self, _branch: &BranchName, time: Duration) -> Result<PostgresWork, Failure> {
-        let lease = self.pool.begin(|_| format!("BEGIN; {}", idle_limit(time))).await?;
+    async fn begin(&self, branch: &BranchName, time: Duration) -> Result<PostgresWork, Failure> {
+        let lease = self.pool.begin(|_| branch::begin_own(branch, time)).await?;
         Ok(PostgresWork { lease, is_prepared: false, number: String::new() })
     }
 
     async fn has_written(
         &self,
         work: &mut PostgresWork,
-        _branch: &BranchName,
+        branch: &BranchName,
     ) -> Result<bool, Failure> {
         if self.pool.driver.writes.load(Ordering::Relaxed) {
             return Ok(true);
         }
-        self.end_with(work, "").await?;
+        self.end_with((work, branch), "").await?;
         Ok(!work.number.is_empty())
     }
 
@@ -208,7 +214,8 @@ impl Resource for Postgres {
         work: &mut PostgresWork,
         branch: &BranchName,
     ) -> Result<String, Failure> {
-        self.end_with(work, &format!("PREPARE TRANSACTION '{branch}'")).await?;
+        let statements = [branch::as_role(&self.role()), vec![branch::prepare(branch)]].concat();
+        self.end_with((work, branch), &statements.join("; ")).await?;
         work.is_prepared = true;
         Ok(work.number.clone())
     }
@@ -216,12 +223,12 @@ impl Resource for Postgres {
     async fn commit_alone(
         &self,
         work: &mut PostgresWork,
-        _branch: &BranchName,
+        branch: &BranchName,
     ) -> Result<(), Failure> {
         // Get the transaction ID first. If this connection is lost during the commit, another
         // connection can use the ID to query the outcome.
         if work.number.is_empty() {
-            self.end_with(work, "").await?;
+            self.end_with((work, branch), "").await?;
         }
         let Err(Fault { failure, .. }) = work.lease.run_last("COMMIT").await else { return Ok(()) };
         let Failure::Unclear(why) = &failure else { return Err(failure) };
@@ -277,8 +284,20 @@ impl Resource for Postgres {
     }
 
     async fn find(&self, branch: &BranchName) -> Result<Option<String>, Failure> {
-        let rows = self.pool.query(&format!("{RECEIPT} AND gid = '{branch}'")).await?;
-        Ok((!rows.is_empty()).then(|| first(&rows).to_owned()))
+        let rows = self.pool.query(&branch::find(branch)).await?;
+        let Some([receipt, owner, is_marked]) = rows.first().map(Vec::as_slice) else {
+            return Ok(None);
+        };
+        if is_marked != "t" {
+            return Err(Failure::Refused(ENDED_EARLY.to_owned()));
+        }
+        let role = self.role();
+        if !role.is_empty() && role != *owner {
+            let why =
+                format!("the role {owner} has prepared its branch, so {role} cannot finish it");
+            return Err(Failure::Refused(why));
+        }
+        Ok(Some(receipt.clone()))
     }
 
     async fn disconnect(&self, branch: &BranchName) -> Result<(), Failure> {
@@ -329,19 +348,16 @@ async fn open(config: &Config, tls: MakeRustlsConnect) -> Result<Client, tokio_p
     Ok(client)
 }
 
-/// The statement that sets an idle timeout, which releases the locks of a client that hangs.
-fn idle_limit(time: Duration) -> String {
-    let seconds = time.as_secs().min(2_000_000) + 1;
-    format!("SET LOCAL idle_in_transaction_session_timeout = '{seconds}s'")
-}
-
 /// Classifies an error as a rejection or an unknown outcome.
 fn fault(error: &tokio_postgres::Error) -> Fault {
     let Some(reason) = error.as_db_error() else {
         return Fault { code: String::new(), failure: Failure::Unclear(error_chain(error)) };
     };
     let code = reason.code().code();
-    let text = format!("{} ({code})", reason.message());
+    let text = match code {
+        branch::ENDED_EARLY_CODE => ENDED_EARLY.to_owned(),
+        _ => format!("{} ({code})", reason.message()),
+    };
     // These codes mean that the connection has ended, that another connection is finishing the
     // branch, or that the server is a standby.
     let classes = ["57", "08", "55", "53", "25P03", "25006"];
@@ -368,6 +384,9 @@ const NEXT_HOST_AFTER: Duration = Duration::from_secs(3);
 /// cluster's standbys have the same one.
 const IDENTITY: &str = "SELECT system_identifier || '.' || (SELECT oid FROM pg_database \
     WHERE datname = current_database()), pg_is_in_recovery() FROM pg_control_system()";
+/// Queries the role of this process, unless it is a superuser.
+const ROLE: &str =
+    "SELECT quote_ident(rolname) FROM pg_roles WHERE rolname = current_user AND NOT rolsuper";
 /// Unsuitable settings: the name, the bad value, and the reason.
 const SETTINGS: [(&str, &str, &str); 3] = [
     (
@@ -385,11 +404,6 @@ const WAITING: &str = "SELECT p.gid, left(a.query, 200) FROM pg_locks l \
     JOIN pg_stat_activity a ON a.pid = l.pid WHERE NOT l.granted";
 const PREPARED: &str = "SELECT gid, (extract(epoch FROM now() - prepared) * 1000)::bigint \
     FROM pg_prepared_xacts WHERE database = current_database()";
-/// Queries the 64-bit ID of a prepared transaction. The system view has only the low 32 bits. The
-/// rest can be computed, because the ID is less than 2^31 away from the newest ID.
-const RECEIPT: &str = "SELECT n + ((transaction::text::bigint - n + 2147483648) & 4294967295) \
-    - 2147483648 FROM pg_prepared_xacts, txid_snapshot_xmax(txid_current_snapshot()) n \
-    WHERE database = current_database()";
 /// How many times a transaction's status is queried after its connection was lost. The queries are
 /// [`STATUS_PAUSE`] apart.
 const STATUS_TRIES: u32 = 20;

@@ -20,6 +20,17 @@ pub(crate) struct DatabaseKey {
     pub(crate) identity: String,
 }
 
+impl DatabaseKey {
+    pub(crate) fn is_same(&self, other: &DatabaseKey) -> bool {
+        self.name == other.name && is_same_server(&self.identity, &other.identity)
+    }
+}
+
+/// See [`Resource::identity`](crate::Resource::identity).
+pub(crate) fn is_same_server(one: &str, other: &str) -> bool {
+    one.split('@').any(|alternative| other.split('@').any(|it| it == alternative))
+}
+
 /// The record of one transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Record {

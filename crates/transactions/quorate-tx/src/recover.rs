@@ -1,6 +1,7 @@
 //! Sweeps, which finish the transactions that processes have left behind. See
 //! `atomic_commit::sweep` for the order of the steps.
 
+use crate::branch_errors::Published;
 use crate::coordinator::{Coordinator, Shared};
 use crate::ledger::Records;
 use crate::marks::Mark;
@@ -17,6 +18,7 @@ use sorted::{SortedMap, SortedSet};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 /// The state that one sweep passes to the next.
@@ -86,6 +88,17 @@ struct Left {
     place: DatabaseKey,
     database: Arc<dyn Database>,
     branches: Branches,
+    /// Limits concurrent attempts for each database, so that a slow one delays no other.
+    turns: Arc<Semaphore>,
+}
+
+/// Replaces each identity in the records by the one under which that database is listed now.
+fn use_listed_identities(records: &mut Records, found: &[Left]) {
+    for part in records.values_mut().flat_map(|record| &mut record.branches) {
+        if let Some(one) = found.iter().find(|one| one.place.is_same(&part.place)) {
+            part.place.clone_from(&one.place);
+        }
+    }
 }
 
 impl Shared {
@@ -104,6 +117,7 @@ impl Shared {
         };
         let gone: Vec<u64> = folders.difference(&living).copied().collect();
         let found = self.list(seat.domain, &mut swept).await;
+        self.errors.retain(|branch| found.iter().any(|one| one.branches.contains_key(branch)));
         let mine = self.ledger.mine(seat.domain);
         let is_under_way = |id: Id| self.under_way().contains_key(&id);
         let is_left = |id: Id| match living.contains(&id.epoch) {
@@ -125,8 +139,11 @@ impl Shared {
             last.rests.0 -= 1;
             return Ok((swept, others));
         }
-        let (view, records) = self.ledger.view(&seat.client, |epoch| mine.contains(&epoch)).await?;
+        let (mut view, mut records) =
+            self.ledger.view(&seat.client, |epoch| mine.contains(&epoch)).await?;
         let found = self.list(seat.domain, &mut Swept::default()).await;
+        use_listed_identities(&mut records, &found);
+        view.records = records.iter().map(|(id, record)| (*id, record.for_sweep())).collect();
         let listed: Listed<DatabaseKey> = found
             .iter()
             .map(|one| (one.place.clone(), one.branches.keys().copied().collect()))
@@ -211,7 +228,10 @@ impl Shared {
         let mut found = Vec::new();
         while let Some(Ok((database, listed))) = tasks.join_next().await {
             match listed {
-                Ok((place, branches)) => found.push(Left { place, database, branches }),
+                Ok((place, branches)) => {
+                    let turns = Arc::new(Semaphore::new(database.finishes_at_once().max(1)));
+                    found.push(Left { place, database, branches, turns });
+                }
                 Err(failure) => swept.failures.push(format!("{}: {failure}", database.name())),
             }
         }
@@ -245,11 +265,9 @@ impl Shared {
                     else {
                         continue;
                     };
-                    let database = Arc::clone(&one.database);
-                    if tasks.len() >= AT_ONCE {
-                        self.note(tasks.join_next().await, swept);
-                    }
+                    let (database, turns) = (Arc::clone(&one.database), Arc::clone(&one.turns));
                     tasks.spawn(async move {
+                        let _turn = turns.acquire().await;
                         let done = database.finish(&name, outcome).await;
                         (database, name, outcome, done)
                     });
@@ -257,13 +275,13 @@ impl Shared {
             }
         }
         while let Some(done) = tasks.join_next().await {
-            self.note(Some(done), swept);
+            self.note(done, swept);
         }
         forget
     }
 
-    fn note(&self, done: Option<Result<Finished, tokio::task::JoinError>>, swept: &mut Swept) {
-        let Some(Ok((database, name, outcome, done))) = done else { return };
+    fn note(&self, done: Result<Finished, tokio::task::JoinError>, swept: &mut Swept) {
+        let Ok((database, name, outcome, done)) = done else { return };
         match done {
             Ok(Found::Branch) => {
                 let database = database.name();
@@ -274,6 +292,7 @@ impl Shared {
             }
             Ok(Found::Nothing) => {} // another process was faster
             Err(failure) => {
+                self.errors.note((name.id, name.branch), database.name(), &failure);
                 swept.failures.push(format!("{}: {name}: {failure}", database.name()));
             }
         }
@@ -305,11 +324,14 @@ pub(crate) async fn list_all(
 /// Sweeps at this interval. The oldest process also sweeps as soon as another process fails. If
 /// every process reacted to a failure, they would all query all databases at once.
 pub(crate) async fn keep_sweeping(shared: Weak<Shared>, every: Duration) {
-    let mut expiry = Expiry::default();
+    let (mut expiry, mut published) = (Expiry::default(), Published::default());
     while let Some(this) = shared.upgrade() {
         let swept = this.sweep(false).await;
         if let Err(error) = this.expire(&*this.ledger.seat().await, &mut expiry).await {
             tracing::warn!(%error, "expired outcomes are left for the next sweep");
+        }
+        if let Err(error) = this.errors.publish(&this.ledger, &mut published).await {
+            tracing::warn!(%error, "cannot publish the errors of branches");
         }
         drop(this);
         let mut others = match swept {
@@ -349,5 +371,3 @@ const RESTS_MAX: u32 = 31;
 /// default interval.
 const SHARED_BY: u32 = 10;
 const SHARES_MAX: u32 = 6;
-/// The maximum number of branches that are finished concurrently.
-const AT_ONCE: usize = 16;

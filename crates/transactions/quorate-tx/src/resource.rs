@@ -22,13 +22,17 @@ pub trait Resource: Clone + Send + Sync + 'static {
     /// Whether clients work on its branches over their own connections.
     const IS_LENT: bool = false;
 
+    /// How many of its branches a sweep finishes concurrently.
+    const FINISHES_AT_ONCE: usize = 16;
+
     /// The name of the resource: letters, digits and `-_.`
     fn name(&self) -> &str;
 
     /// The identity of the database, independent of its name. It consists of letters, digits and
     /// punctuation, without spaces. The identity matters if two processes use the same name for
     /// different databases. Without it, each process would look for the other's branches in the
-    /// wrong database, find none, and treat them as finished.
+    /// wrong database, find none, and treat them as finished. An identity may have alternatives
+    /// that are separated by `@`; two identities are the same if they share one.
     fn identity(&self) -> impl Future<Output = Result<String, Failure>> + Send;
 
     /// Begins a branch, which the database may abort after `time`.
@@ -122,7 +126,7 @@ pub struct Listing {
     pub branches: Vec<Prepared>,
 }
 
-/// The identity of the server that the newest connection has reached.
+/// What the newest connection has learned about its server, such as its identity.
 #[derive(Debug, Default)]
 pub(crate) struct LastSeen(Mutex<Option<String>>);
 

@@ -1,7 +1,7 @@
 //! One branch of a transaction that this process is running. The interface is the same for every
 //! kind of database.
 
-use crate::record::{DatabaseKey, Part};
+use crate::record::{DatabaseKey, Part, is_same_server};
 use crate::{Advice, BranchName, Failure, Found, Listing, Resource};
 use atomic_commit::Outcome;
 use atomic_commit::manager::{Fact, Order};
@@ -24,6 +24,8 @@ pub(crate) trait Slot: Send {
     fn commits_alone(&self) -> bool;
     /// Takes the first failure of the branch.
     fn trouble(&mut self) -> Option<Failure>;
+    /// Takes the failure of the last attempt to finish the branch.
+    fn finish_failure(&mut self) -> Option<Failure>;
     /// Whether a client works on the branch over its own connection.
     fn is_lent(&self) -> bool;
     /// Takes the report for the operator, if there is one.
@@ -49,6 +51,7 @@ pub(crate) struct Held<R: Resource> {
     receipt: String,
     is_prepared: bool,
     trouble: Option<Failure>,
+    finish_failure: Option<Failure>,
     report: Option<Report>,
     /// Whether a command to finish the branch was sent, and its result is unknown.
     may_be_finished: bool,
@@ -73,6 +76,7 @@ impl<R: Resource> Held<R> {
             receipt: String::new(),
             is_prepared: false,
             trouble: None,
+            finish_failure: None,
             report: None,
             may_be_finished: false,
         })
@@ -122,7 +126,7 @@ impl<R: Resource> Held<R> {
         let (text, may_be_swept) = match contradiction(&truth, outcome)? {
             Some(text) => (text, false),
             None if truth != Ok(None) || !is_commit => return Ok(()),
-            None if self.resource.identity().await? != self.identity => {
+            None if !is_same_server(&self.resource.identity().await?, &self.identity) => {
                 ("the server that prepared the branch was replaced by one that lacks it", false)
             }
             None if self.may_be_finished => return Ok(()),
@@ -178,6 +182,7 @@ impl<R: Resource> Slot for Held<R> {
                         self.work = None;
                         self.may_be_finished |= finishes;
                     }
+                    self.finish_failure = finishes.then(|| failure.clone());
                     // The first failure explains why the transaction has not committed.
                     self.trouble.get_or_insert(failure);
                     if is_unclear { Fact::Unclear(branch) } else { Fact::Refused(branch) }
@@ -208,6 +213,10 @@ impl<R: Resource> Slot for Held<R> {
         self.trouble.take()
     }
 
+    fn finish_failure(&mut self) -> Option<Failure> {
+        self.finish_failure.take()
+    }
+
     fn is_lent(&self) -> bool {
         R::IS_LENT
     }
@@ -220,6 +229,7 @@ impl<R: Resource> Slot for Held<R> {
 /// A resource with its type erased, for recovering the branches of other processes.
 pub(crate) trait Database: Send + Sync {
     fn name(&self) -> &str;
+    fn finishes_at_once(&self) -> usize;
     fn listing(&self) -> Boxed<'_, Result<Listing, Failure>>;
     fn outcome<'a>(&'a self, receipt: &'a str) -> Boxed<'a, Result<Option<Outcome>, Failure>>;
     fn finish<'a>(
@@ -233,6 +243,10 @@ pub(crate) trait Database: Send + Sync {
 impl<R: Resource> Database for R {
     fn name(&self) -> &str {
         Resource::name(self)
+    }
+
+    fn finishes_at_once(&self) -> usize {
+        R::FINISHES_AT_ONCE
     }
 
     fn listing(&self) -> Boxed<'_, Result<Listing, Failure>> {

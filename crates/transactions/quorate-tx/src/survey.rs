@@ -88,7 +88,7 @@ impl Coordinator {
         for (id, record) in records.iter().filter(|(id, _)| !view.living.contains(&id.epoch)) {
             let mut places = record.branches.iter().map(|part| &part.place);
             if let Some(DatabaseKey { name, identity }) =
-                places.find(|place| !seen.contains(*place))
+                places.find(|place| !seen.iter().any(|seen: &DatabaseKey| seen.is_same(place)))
             {
                 let (id, why) = (show_id(*id), "was not seen, and may still have its branch");
                 survey

@@ -104,8 +104,8 @@ impl Transaction {
     /// If the future is dropped, the transaction still runs to a commit or an abort.
     ///
     /// # Errors
-    /// [`Error::Aborted`] if it was rolled back, and [`Error::Unknown`] if the outcome is not known
-    /// yet.
+    /// [`Error::Aborted`] if it was rolled back, [`Error::BranchEnded`] if the program has ended a
+    /// branch itself, and [`Error::Unknown`] if the outcome is not known yet.
     pub async fn commit(mut self) -> Result<Committed, Error> {
         self.end(Fact::Commit).await
     }

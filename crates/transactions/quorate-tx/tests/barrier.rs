@@ -52,3 +52,46 @@ fn barrier_rejects_invalid_headers() {
     assert_eq!(Barrier::new("1-2", "a'; DROP TABLE accounts; --", "try"), None);
     assert_eq!(Barrier::new("1-2", "a", "undo"), None);
 }
+
+type Handled = Result<u16, Box<dyn std::error::Error>>;
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
+async fn only_a_call_that_succeeds_is_recorded() {
+    const TAKE: &str = "UPDATE accounts SET balance = balance - 1 WHERE id = 1";
+    let house = Fixture::open();
+    let mut client = house.connect_to_bank().await;
+    let mut conn = Conn::from_url(house.mariadb.parameters("shop")).await.unwrap();
+    client.batch_execute(POSTGRES_TABLE).await.unwrap();
+    conn.query_drop(MYSQL_TABLE).await.unwrap();
+    let barrier = Barrier::new("1-2", "a", "try").unwrap();
+    // The status of the work, whether it ignores an error, the response, and the balances.
+    for (status, fails, response, balance) in [
+        (409, false, Some(409), 100),
+        (200, true, None, 100),
+        (200, false, Some(200), 99),
+        (500, false, Some(200), 99),
+    ] {
+        let bank: Handled = barrier
+            .handle_postgres(&mut client, async |transaction| {
+                transaction.batch_execute(TAKE).await?;
+                assert!(!fails || transaction.batch_execute("COMMIT").await.is_err());
+                Ok(status)
+            })
+            .await;
+        let shop: Handled = barrier
+            .handle_mysql(&mut conn, async |transaction| {
+                if fails {
+                    crate::programs::deadlock(&house, transaction).await;
+                }
+                transaction.query_drop(TAKE).await?;
+                Ok(status)
+            })
+            .await;
+        assert_eq!(
+            (bank.ok(), shop.ok(), house.balances(1)),
+            (response, response, (balance, balance))
+        );
+    }
+    assert_eq!(conn.query_first("SELECT @@autocommit").await.unwrap(), Some(1));
+}

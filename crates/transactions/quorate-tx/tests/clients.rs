@@ -82,6 +82,8 @@ async fn statements_work(house: &Fixture, coordinator: &Coordinator) {
     assert!(transaction.commit().await.is_err());
     assert_eq!((house.balances(1).1 - 1, limit(&mut conn).await), before);
 
+    crate::programs::roll_back_leaves_no_locks(house, coordinator).await;
+
     // A client is disconnected only if it is still working on its branch.
     for has_left in [true, false] {
         let mut transaction = coordinator.begin(TIME).await.unwrap();

@@ -113,3 +113,25 @@ async fn branches_from_before_a_reset_are_listed_and_can_be_resolved() {
     assert_eq!(after.finish_branches(domain, parse_id(&id).unwrap(), Outcome::Commit).await, Ok(2));
     assert_eq!(house.balances(1), (0, 0));
 }
+
+/// MariaDB derives `server_uid` from its port and MAC address, which differ in a new container.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
+async fn mariadb_is_identified_by_its_data_and_its_server_id() {
+    let mut house = Fixture::open();
+    let coordinator = house.setup().start().await.unwrap();
+    decided(&house, &coordinator).await;
+    let before = house.shop.identity().await.unwrap();
+    house.mariadb.run("FLUSH ENGINE LOGS").unwrap();
+    house.mariadb.kill().unwrap();
+    house.mariadb.listen_at(free_port());
+    house.mariadb.start_again().unwrap();
+    soon("the record is deleted", async || sweep_twice(&coordinator).await == 1).await;
+    let after = house.shop.identity().await.unwrap();
+    let [before, after] = [&before, &after].map(|identity| identity.split_once('@').unwrap());
+    assert!(
+        before.0 == after.0 && before.1 != after.1 && after.0.ends_with(".1"),
+        "{before:?} {after:?}"
+    );
+    assert_eq!(house.balances(1), (0, 0));
+}

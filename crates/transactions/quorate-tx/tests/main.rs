@@ -10,6 +10,7 @@ mod fixture;
 mod losses;
 mod manual;
 mod outcomes;
+mod programs;
 mod secure;
 mod strangers;
 mod transfers;

@@ -8,7 +8,7 @@ pub(super) const OLDEST: (u16, u16, u16) = (10, 5, 0);
 pub(super) const PREPARE: &str = "/*M! SET STATEMENT pseudo_slave_mode = 1 FOR */ XA PREPARE";
 pub(super) const IDLE_LIMIT: &str = "/*M! idle_transaction_timeout */ /*!80000 wait_timeout */";
 pub(super) const VARIABLES: &str = "SHOW VARIABLES WHERE Variable_name IN \
-    ('server_uid', 'server_uuid', 'hostname', 'port', 'xa_detach_on_prepare')";
+    ('server_uid', 'server_uuid', 'hostname', 'port', 'read_only', 'xa_detach_on_prepare')";
 pub(super) const LIST: &str = "SELECT 'read_only', @@read_only; XA RECOVER";
 pub(super) const DURABILITY: &str = "SELECT @@innodb_flush_log_at_trx_commit";
 /// Lists blocked statements. The database does not report which branch an InnoDB transaction
@@ -25,6 +25,7 @@ pub(super) const WAITING: &str = "SELECT CONCAT('InnoDB transaction ', b.trx_id)
 pub(super) const DETACHED: &str = "SELECT COUNT(*) FROM information_schema.innodb_trx WHERE \
     trx_mysql_thread_id = 0 AND trx_state = 'RUNNING' AND trx_started < NOW() - INTERVAL 1 MINUTE";
 pub(super) const UNKNOWN_CONNECTION: &str = "1094";
+pub(super) const UNKNOWN_SAVEPOINT: &str = "1305";
 pub(super) const UNKNOWN_XID: &str = "1397";
 pub(super) const RESOURCE_MANAGER_ERROR: u16 = 1401;
 pub(super) const ROLLED_BACK: &str = "1402";

@@ -1,0 +1,89 @@
+//! The errors that keep prepared branches from finishing. Each process publishes its own in the
+//! ephemeral znode `ROOT/errors/EPOCH`, one per line, so that an operator sees them from anywhere.
+
+use crate::coordinator::Coordinator;
+use crate::ledger::{Ledger, make};
+use crate::{Error, Failure, show_id};
+use atomic_commit::manager::Branch;
+use atomic_commit::sweep::Id;
+use quorate_client::{Error as Refusal, Mode, if_there};
+use sorted::SortedMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+/// Why a process has failed to commit or roll back a branch.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct BranchError {
+    /// The transaction id.
+    pub transaction: String,
+    /// The name of the branch's database.
+    pub database: String,
+    /// The last error.
+    pub error: String,
+}
+
+impl Coordinator {
+    /// The errors that the processes have published after their last sweeps. A branch may have been
+    /// finished since.
+    ///
+    /// # Errors
+    /// If the ensemble cannot be queried.
+    pub async fn branch_errors(&self) -> Result<Vec<BranchError>, Error> {
+        let ledger = &self.shared.ledger;
+        let texts = match ledger.texts(&ledger.seat().await.client, "errors").await {
+            Err(Error::Ensemble(Refusal::NoNode)) => Vec::new(),
+            texts => texts?,
+        };
+        let errors = texts.iter().flat_map(|(_, text)| text.lines()).filter_map(|line| {
+            let mut words = line.splitn(3, ' ').map(str::to_owned);
+            let (transaction, database) = (words.next()?, words.next()?);
+            Some(BranchError { transaction, database, error: words.next()? })
+        });
+        Ok(errors.collect())
+    }
+}
+
+/// The last error of each branch that this process has failed to finish, as a line of the znode.
+#[derive(Debug, Default)]
+pub(crate) struct BranchErrors(Mutex<SortedMap<(Id, Branch), String>>);
+
+/// The epoch and the text that this process has last published.
+pub(crate) type Published = (u64, String);
+
+impl BranchErrors {
+    fn lock(&self) -> MutexGuard<'_, SortedMap<(Id, Branch), String>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(crate) fn note(&self, branch: (Id, Branch), database: &str, failure: &Failure) {
+        let text: String = failure.to_string().replace('\n', " ").chars().take(TEXT_MAX).collect();
+        let mut errors = self.lock();
+        if errors.len() < BRANCHES_MAX || errors.contains_key(&branch) {
+            errors.insert(branch, format!("{} {database} {text}\n", show_id(branch.0)));
+        }
+    }
+
+    pub(crate) fn retain(&self, is_prepared: impl Fn(&(Id, Branch)) -> bool) {
+        self.lock().retain(|branch, _| is_prepared(branch));
+    }
+
+    pub(crate) async fn publish(&self, ledger: &Ledger, last: &mut Published) -> Result<(), Error> {
+        let seat = ledger.seat().await;
+        let text: String = self.lock().values().map(String::as_str).collect();
+        if text == last.1 && (text.is_empty() || seat.epoch == last.0) {
+            return Ok(());
+        }
+        let parent = format!("{}/errors", ledger.root);
+        let path = format!("{parent}/{}", seat.epoch);
+        if if_there(seat.client.set(&path, text.clone(), None).await)?.is_none() {
+            make(&seat.client, &parent, "").await?;
+            seat.client.create(&path, text.clone()).mode(Mode::Ephemeral).await?;
+        }
+        *last = (seat.epoch, text);
+        Ok(())
+    }
+}
+
+/// These two limits keep the text below the size limit of a znode.
+const BRANCHES_MAX: usize = 500;
+const TEXT_MAX: usize = 300;
