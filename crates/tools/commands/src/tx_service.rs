@@ -16,9 +16,12 @@ mod figures;
 mod keys;
 mod resolve;
 mod routes;
+mod saga;
+mod sagas;
 mod secrets;
 mod service;
 mod step;
+mod step_list;
 
 #[cfg(test)]
 mod tests;
@@ -29,6 +32,7 @@ pub use delivery::{Remedy, StuckStep};
 pub use doubts::{Doubts, outcome_name};
 pub use resolve::{Resolution, Unresolved, parse_name, resolve};
 pub use routes::routes;
+pub(crate) use sagas::{Sagas, saga_name};
 pub use secrets::Secrets;
 pub use service::{Database, Limits, Service};
 pub use step::Policy;

@@ -1,7 +1,10 @@
 //! The commands that list and finish transactions. Each returns true if nothing is left in doubt.
 
 use crate::tx::show;
-use crate::tx_service::{Calls, Doubts, Remedy, Resolution, Unresolved, outcome_name, parse_name};
+use crate::tx_service::{
+    Calls, Doubts, Limits, Remedy, Resolution, Sagas, Unresolved, outcome_name, parse_name,
+    saga_name,
+};
 use anyhow::{Result, ensure};
 use quorate_tx::{Coordinator, Error, Status, parse_id};
 use std::time::Duration;
@@ -23,18 +26,26 @@ impl Tool {
         Ok(doubts.is_clean())
     }
 
-    pub(crate) async fn show(&self, name: &str, json: bool) -> Result<bool> {
+    async fn state(&self, name: &str) -> Result<&'static str> {
+        if saga_name(name).is_some() {
+            let sagas = Sagas::new(self.calls.clone(), Limits::default());
+            return Ok(sagas.show(name, Duration::ZERO).await?.state);
+        }
         let status = match parse_name(name)? {
             (None, id) => self.coordinator.status(id).await?,
             (Some(_), _) => Status::NotKnown,
         };
-        let state = match status {
+        Ok(match status {
             Status::InProgress(_) => "in progress",
             Status::Committing => "committing",
             Status::Committed => "committed",
             Status::Aborted => "aborted",
             Status::NotKnown => "not known",
-        };
+        })
+    }
+
+    pub(crate) async fn show(&self, name: &str, json: bool) -> Result<bool> {
+        let state = self.state(name).await?;
         let mut doubts = self.doubts().await?;
         doubts.keep_only(name);
         if json {
@@ -82,8 +93,9 @@ impl Tool {
     }
 
     pub(crate) async fn remedy(&self, name: &str, step: &str, remedy: Remedy) -> Result<bool> {
-        let id = parse_id(name).ok_or_else(|| Unresolved::NotAName(name.to_owned()))?;
-        let is_stuck = self.calls.remedy(id, step, remedy).await?;
+        let is_id = parse_id(name).is_some() || saga_name(name).is_some();
+        ensure!(is_id, Unresolved::NotAName(name.to_owned()));
+        let is_stuck = self.calls.remedy(name, step, remedy).await?;
         ensure!(is_stuck, "{name} has no step {step:?} whose confirm or cancel has failed");
         let what = if remedy == Remedy::Retry { "a server will retry it" } else { "abandoned" };
         println!("{name}: step {step}: {what}");

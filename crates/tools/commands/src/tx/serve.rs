@@ -5,6 +5,7 @@ use crate::tx_service::{Calls, Limits, Service, routes};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use web::{Port, PortFlags, Speaks, Web};
@@ -76,7 +77,7 @@ impl Serve {
             access,
         };
         let web = Web::start().context("cannot start a thread")?;
-        let address = web.open(port, routes(service))?;
+        let address = web.open(port, routes(Arc::clone(&service)))?;
         eprintln!("quorate: transactions at {scheme}://{address}");
         tokio::select! {
             _ = stop.recv() => {}
@@ -84,6 +85,7 @@ impl Serve {
         }
         // Transactions in progress get some time to finish; other processes recover the rest.
         tokio::task::spawn_blocking(move || web.stop()).await?;
+        let _ = tokio::time::timeout(STOP_MAX, service.sagas.stop()).await;
         coordinator.close(STOP_MAX).await;
         Ok(true)
     }

@@ -17,6 +17,13 @@ pub(crate) fn text(doubts: &Doubts) -> String {
         let InDoubt { transaction, database, age, .. } = branch;
         let age = age.map_or("?".to_owned(), shown);
         let _ = writeln!(text, "{transaction:<20} {database:<16} {age:>8}  {}", next(branch));
+        if let Some(error) = doubts.error_of(branch) {
+            let _ = writeln!(
+                text,
+                "{transaction}: cannot finish its branch in {database}: {}",
+                plain(error)
+            );
+        }
     }
     for stuck in &doubts.steps {
         let StuckStep { transaction, step, action, attempts, error, age_seconds, suspended } =
@@ -106,7 +113,7 @@ mod tests {
             }],
             ..Survey::default()
         };
-        let mut doubts = Doubts { survey, steps: Vec::new() };
+        let mut doubts = Doubts { survey, ..Doubts::default() };
         let shown = text(&doubts);
         for line in [
             "12-1                 bank                1 min  committed; the next sweep will finish \

@@ -7,7 +7,7 @@ use crate::tx_service::delivery::Deliveries;
 use crate::tx_service::step::{Objection, Policy, Request, Step, is_credential};
 use probes::{Call, Caller, Trust};
 use quorate_client::{Client, Error, Mode, Transaction, if_there};
-use quorate_tx::{BranchName, Failure, Found, Id, Outcome, Prepared, Resource, Session, show_id};
+use quorate_tx::{BranchName, Failure, Found, Outcome, Prepared, Resource, Session, show_id};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,7 +21,7 @@ pub struct Calls {
 }
 
 pub(crate) struct Shared {
-    session: Session,
+    pub(crate) session: Session,
     pub(crate) policy: Policy,
     caller: Caller,
     pub(crate) deliveries: Deliveries,
@@ -100,9 +100,10 @@ impl Calls {
         }
         let tried = &mut steps.list[at].1;
         if let Tried::Unclear(_) = tried {
-            for left in (0..=step.try_retries).rev() {
+            for left in (0..=step.try_retries.unwrap_or(0)).rev() {
                 let time = step.timeout().min(until.saturating_duration_since(Instant::now()));
-                let called = self.call(steps.branch.id, &step, ("try", &step.attempt), time).await;
+                let called =
+                    self.call(&show_id(steps.branch.id), &step, ("try", &step.attempt), time).await;
                 *tried = called.map_err(NotTried::Objected)?;
                 let next = Instant::now() + step.retry_interval().unwrap_or(TRY_AGAIN_AFTER);
                 if left == 0 || next >= until || matches!(tried, Tried::Answered(..500, _)) {
@@ -149,14 +150,14 @@ impl Calls {
     /// Sends one request of a step, if this server's policy allows it.
     pub(crate) async fn call(
         &self,
-        id: Id,
+        id: &str,
         step: &Step,
         (action, request): (&str, &Request),
         time: Duration,
     ) -> Result<Tried, Objection> {
         let mut headers = step.headers_of(request, &self.shared.policy)?;
         let own = [
-            ("Transaction", show_id(id)),
+            ("Transaction", id.to_owned()),
             ("Step", step.name.clone()),
             ("Action", action.to_owned()),
         ];
@@ -213,6 +214,8 @@ impl Resource for Calls {
 
     /// A one-phase commit would not be atomic: one service may confirm, and the next one may fail.
     const COMMITS_ALONE: bool = false;
+    /// A service that hangs must not delay the calls of other transactions, or the next sweep.
+    const FINISHES_AT_ONCE: usize = 4_096;
 
     fn name(&self) -> &str {
         Calls::NAME
@@ -281,4 +284,4 @@ impl fmt::Debug for Calls {
 pub(crate) const ENSEMBLE_MAX: Duration = Duration::from_secs(10);
 const TRY_AGAIN_AFTER: Duration = Duration::from_millis(200);
 /// The size limit of a step list. A znode holds at most 1 MiB.
-const LIST_MAX: usize = 256 * 1024;
+pub(crate) const LIST_MAX: usize = 256 * 1024;

@@ -1,15 +1,16 @@
 //! Sends confirms and cancels, and lets operators list, retry and abandon those that fail.
 
 use crate::tx_service::calls::{Calls, unclear};
-use crate::tx_service::step::{Objection, Step, Trouble};
+use crate::tx_service::sagas::{node_of, open_sagas, saga_name};
+use crate::tx_service::step::{Objection, Step, Trouble, now_ms, shortened};
+use crate::tx_service::step_list::StepList;
 use base::boxed;
 use quorate_client::{Client, Error, if_there};
-use quorate_tx::{BranchName, Failure, Found, Id, Outcome, show_id};
+use quorate_tx::{BranchName, Failure, Found, Outcome, show_id};
 use serde::Serialize;
 use sorted::SortedSet;
-use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 /// The znodes whose steps this process is currently delivering.
 #[derive(Debug, Default)]
@@ -28,7 +29,7 @@ pub struct StuckStep {
     pub transaction: String,
     /// The name of the step.
     pub step: String,
-    /// `confirm` or `cancel`.
+    /// `confirm` or `cancel`; in a saga also `try`.
     pub action: String,
     /// The number of failed calls.
     pub attempts: u32,
@@ -49,13 +50,6 @@ pub enum Remedy {
     GiveUp,
 }
 
-/// The remaining steps, with the version of their znode.
-struct List {
-    node: String,
-    steps: VecDeque<Step>,
-    version: i32,
-}
-
 impl Calls {
     /// Delivers the outcome in a separate task, because a call may take longer than the caller
     /// waits.
@@ -65,12 +59,12 @@ impl Calls {
         outcome: Outcome,
     ) -> Result<Found, Failure> {
         let in_flight = || Failure::Unclear("a service has not responded yet".to_owned());
-        let (calls, node, id) = (self.clone(), self.node(branch), branch.id);
+        let (calls, node, id) = (self.clone(), self.node(branch), show_id(branch.id));
         if !self.shared.deliveries.lock().insert(node.clone()) {
             return Err(in_flight());
         }
         let task = tokio::spawn(boxed(async move {
-            let result = calls.send_all(id, &node, outcome).await;
+            let result = calls.finish_list(&id, &node, outcome).await;
             calls.shared.deliveries.lock().remove(&node);
             result
         }));
@@ -78,47 +72,55 @@ impl Calls {
         result.ok().and_then(Result::ok).unwrap_or_else(|| Err(in_flight()))
     }
 
-    /// Confirms the steps in order, or cancels them in reverse order.
-    async fn send_all(&self, id: Id, node: &str, outcome: Outcome) -> Result<Found, Failure> {
+    async fn finish_list(&self, id: &str, node: &str, outcome: Outcome) -> Result<Found, Failure> {
         let client = self.client().await.map_err(unclear)?;
-        let Some(mut list) = List::read(&client, node).await.map_err(unclear)? else {
+        let Some(mut list) = StepList::read(&client, node).await.map_err(unclear)? else {
             return Ok(Found::Nothing);
         };
+        self.send_all(&client, id, &mut list, outcome).await?;
+        if_there(client.delete(node, None).await).map_err(unclear)?;
+        Ok(Found::Branch)
+    }
+
+    /// Confirms the steps in order, or cancels them in reverse order.
+    pub(crate) async fn send_all(
+        &self,
+        client: &Client,
+        id: &str,
+        list: &mut StepList,
+        outcome: Outcome,
+    ) -> Result<(), Failure> {
         let (commits, mut saved) = (outcome == Outcome::Commit, Instant::now());
         while let Some(step) = if commits { list.steps.front_mut() } else { list.steps.back_mut() }
         {
             let before = step.failure.clone();
             if let Err(failure) = self.send(id, step, outcome).await {
                 if step.failure != before {
-                    list.save(&client).await.map_err(unclear)?;
+                    list.save(client).await.map_err(unclear)?;
                 }
                 return Err(failure);
             }
             drop(if commits { list.steps.pop_front() } else { list.steps.pop_back() });
             if saved.elapsed() > SAVE_EVERY && !list.steps.is_empty() {
-                list.save(&client).await.map_err(unclear)?;
+                list.save(client).await.map_err(unclear)?;
                 saved = Instant::now();
             }
         }
-        if_there(client.delete(node, None).await).map_err(unclear)?;
-        Ok(Found::Branch)
+        Ok(())
     }
 
     /// Calls one step if its next attempt is due, and records a failure in the step.
-    async fn send(&self, id: Id, step: &mut Step, outcome: Outcome) -> Result<(), Failure> {
+    async fn send(&self, id: &str, step: &mut Step, outcome: Outcome) -> Result<(), Failure> {
         let (action, request) = match outcome {
             Outcome::Commit => ("confirm", &step.confirm),
             Outcome::Abort => ("cancel", &step.cancel),
         };
         let Some(request) = request else { return Ok(()) };
         let fail = |why: &str| Failure::Unclear(format!("{} failed to {action}: {why}", step.name));
-        if let Some(trouble) = step.failure.as_ref().filter(|trouble| trouble.attempts > 0) {
-            // Use the absolute difference: another server may have recorded the last failure, and
-            // its clock may be ahead of this server's.
-            let waited = Duration::from_millis(now_ms().abs_diff(trouble.last_ms));
-            if step.is_suspended() || step.retry_interval().is_some_and(|pause| waited < pause) {
-                return Err(fail(&trouble.error));
-            }
+        if let Some(trouble) =
+            step.failure.as_ref().filter(|_| step.is_suspended() || step.must_pause())
+        {
+            return Err(fail(&trouble.error));
         }
         let (error, calls) = match self.call(id, step, (action, request), step.timeout()).await {
             Ok(tried) => match tried.error() {
@@ -132,15 +134,10 @@ impl Calls {
             }
             Err(Objection::Forbidden(why) | Objection::Invalid(why)) => (why, 0),
         };
-        let error: String = error.chars().take(ERROR_MAX).collect();
-        let (failure, last_ms) = (fail(&error), now_ms());
-        let (attempts, first_ms) =
-            step.failure.as_ref().map_or((0, last_ms), |it| (it.attempts, it.first_ms));
-        if attempts == 0 {
-            tracing::warn!(transaction = show_id(id), %failure, "a step is stuck");
+        let failure = fail(&shortened(&error));
+        if step.note_failure(action, &error, calls) <= 1 {
+            tracing::warn!(transaction = id, %failure, "a step is stuck");
         }
-        let (action, attempts) = (action.to_owned(), attempts.saturating_add(calls));
-        step.failure = Some(Trouble { action, attempts, error, first_ms, last_ms });
         Err(failure)
     }
 
@@ -150,13 +147,19 @@ impl Calls {
     /// If the ensemble cannot be queried, or a list of steps cannot be parsed.
     pub async fn stuck(&self) -> Result<Vec<StuckStep>, quorate_tx::Error> {
         let (client, mut stuck) = (self.client().await?, Vec::new());
-        for branch in self.branches().await? {
-            let Some(list) = List::read(&client, &self.node(&branch)).await? else { continue };
+        let branches = self.branches().await?.into_iter();
+        let mut nodes: Vec<_> = branches.map(|it| (show_id(it.id), self.node(&it))).collect();
+        let root = self.shared.session.root();
+        let sagas = open_sagas(&client, root).await?.into_iter();
+        nodes.extend(sagas.map(|name| (String::new(), node_of(root, &name))));
+        for (id, node) in nodes {
+            let Some(list) = StepList::read(&client, &node).await? else { continue };
+            let id = list.saga.map_or(id, |saga| saga.id);
             stuck.extend(list.steps.into_iter().filter_map(|step| {
                 let suspended = step.is_suspended();
                 let Trouble { action, attempts, error, first_ms, .. } = step.failure?;
                 let (transaction, age_seconds) =
-                    (show_id(branch.id), now_ms().saturating_sub(first_ms) / 1_000);
+                    (id.clone(), now_ms().saturating_sub(first_ms) / 1_000);
                 Some(StuckStep {
                     transaction,
                     step: step.name,
@@ -178,21 +181,28 @@ impl Calls {
     /// If the ensemble cannot be used.
     pub async fn remedy(
         &self,
-        id: Id,
+        id: &str,
         name: &str,
         remedy: Remedy,
     ) -> Result<bool, quorate_tx::Error> {
         let client = self.client().await?;
-        let branches = self.branches().await?;
-        let Some(branch) = branches.iter().find(|branch| branch.id == id) else { return Ok(false) };
+        let node = match saga_name(id) {
+            Some(name) => Some(node_of(self.shared.session.root(), name)),
+            None => {
+                let mut branches = self.branches().await?.into_iter();
+                branches.find(|branch| show_id(branch.id) == id).map(|branch| self.node(&branch))
+            }
+        };
+        let Some(node) = node else { return Ok(false) };
         loop {
-            let Some(mut list) = List::read(&client, &self.node(branch)).await? else {
-                return Ok(false);
-            };
+            let list = StepList::read(&client, &node).await?;
+            let is_named = |list: &StepList| list.saga.as_ref().is_none_or(|saga| saga.id == id);
+            let Some(mut list) = list.filter(is_named) else { return Ok(false) };
             let is_it = |step: &Step| step.name == name && step.failure.is_some();
             let Some(at) = list.steps.iter().position(is_it) else { return Ok(false) };
             match remedy {
                 Remedy::Retry => list.steps[at].failure.iter_mut().for_each(|it| it.attempts = 0),
+                Remedy::GiveUp if list.is_trying() => list.pass_try(),
                 Remedy::GiveUp => drop(list.steps.remove(at)),
             }
             match list.save(&client).await {
@@ -201,42 +211,12 @@ impl Calls {
                 Err(error) => return Err(error.into()),
             }
         }
-        tracing::warn!(
-            transaction = show_id(id),
-            step = name,
-            ?remedy,
-            "an operator changed a stuck step"
-        );
+        tracing::warn!(transaction = id, step = name, ?remedy, "an operator changed a stuck step");
         Ok(true)
     }
-}
-
-impl List {
-    async fn read(client: &Client, node: &str) -> Result<Option<List>, Error> {
-        let Some((data, stat)) = if_there(client.get(node).await)? else { return Ok(None) };
-        let steps = serde_json::from_slice(&data).map_err(|error| Error::Unfit {
-            path: node.to_owned(),
-            why: format!("not a list of steps: {error}"),
-        })?;
-        Ok(Some(List { node: node.to_owned(), steps, version: stat.version }))
-    }
-
-    /// Fails if an operator or another server has changed the list.
-    async fn save(&mut self, client: &Client) -> Result<(), Error> {
-        let text = serde_json::to_vec(&self.steps).expect("a step is plain data");
-        self.version = client.set(&self.node, text, Some(self.version)).await?.version;
-        Ok(())
-    }
-}
-
-fn now_ms() -> u64 {
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
 /// How long a commit or a sweep waits for the services of one transaction.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 /// How often progress is saved. After a crash, the calls since the last save are repeated.
 const SAVE_EVERY: Duration = Duration::from_secs(1);
-/// The maximum number of characters of an error that are stored in the ensemble.
-const ERROR_MAX: usize = 300;

@@ -2,7 +2,7 @@
 
 use crate::tx_service::{Calls, StuckStep};
 use base::{Boxed, boxed};
-use quorate_tx::{Coordinator, Error, Outcome, Owner, Survey, Waiting};
+use quorate_tx::{BranchError, Coordinator, Error, InDoubt, Outcome, Owner, Survey, Waiting};
 use serde_json::{Value, json};
 
 /// The current in-doubt state of the databases, the ensemble and the step lists.
@@ -12,6 +12,8 @@ pub struct Doubts {
     pub survey: Survey,
     /// Steps whose confirm or cancel has failed.
     pub steps: Vec<StuckStep>,
+    /// The errors of processes in finishing branches.
+    pub errors: Vec<BranchError>,
 }
 
 impl Doubts {
@@ -30,8 +32,18 @@ impl Doubts {
                 survey.failures.push(format!("{}: {error}", Calls::NAME));
                 Vec::new()
             });
-            Ok(Doubts { survey, steps })
+            Ok(Doubts { survey, steps, errors: coordinator.branch_errors().await? })
         })
+    }
+
+    /// Why a process has failed to finish this branch. The errors of services are in `steps`.
+    #[must_use]
+    pub fn error_of(&self, branch: &InDoubt) -> Option<&str> {
+        let is_its = |it: &&BranchError| {
+            it.transaction == branch.transaction && it.database == branch.database
+        };
+        let found = self.errors.iter().find(is_its).filter(|it| it.database != Calls::NAME);
+        found.map(|it| it.error.as_str())
     }
 
     /// Whether everything was checked, and nothing was found.
@@ -73,6 +85,7 @@ impl Doubts {
                 "outcome": branch.outcome.map(outcome_name),
                 "owner": owner,
                 "process": who,
+                "error": self.error_of(branch),
             })
         });
         let waiting = survey.waiting.iter().map(|Waiting { database, holder, statement }| {

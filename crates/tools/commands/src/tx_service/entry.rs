@@ -144,6 +144,7 @@ impl State {
             Ok(Committed::Everywhere) => State::Committed,
             Ok(Committed::BeingFinished) => State::Committing,
             Err(Error::Aborted(why)) => State::Aborted { reason: why.to_string() },
+            Err(ended @ Error::BranchEnded { .. }) => State::Aborted { reason: ended.to_string() },
             Err(_) => State::Unknown,
         }
     }

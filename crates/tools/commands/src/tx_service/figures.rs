@@ -34,7 +34,7 @@ pub(crate) async fn text(service: &Service) -> String {
     family(&mut text, "oldest_seconds", "gauge", about, [(String::new(), oldest)]);
     let doubts =
         tokio::time::timeout(SURVEY_MAX, Doubts::gather(coordinator, &service.calls)).await;
-    let Ok(Ok(Doubts { survey, steps })) = doubts else { return text };
+    let Ok(Ok(Doubts { survey, steps, .. })) = doubts else { return text };
     for (name, count, about) in [
         ("stuck_steps", steps.len(), "Steps whose confirm or cancel has failed."),
         ("reports", survey.reports.len(), "Transactions that need an operator."),

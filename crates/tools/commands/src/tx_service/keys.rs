@@ -2,35 +2,55 @@
 //!
 //! `ROOT/keys/XX/HASH` holds the ID of the key's transaction, and the number of milliseconds for
 //! which the key is kept after its last change. The keys are spread over 256 parent znodes (`XX`),
-//! so that each list of children fits into one response.
+//! so that each list of children fits into one response. The outcomes of sagas are stored in the
+//! same way below another parent, with the reason for an abort as a third field.
 
 use crate::tx_service::calls::ENSEMBLE_MAX;
-use quorate_client::{Client, Error as Refusal, if_there};
+use crate::tx_service::service::{self, Limits};
+use quorate_client::{Bytes, Client, Error as Refusal, if_there};
 use quorate_tx::{Error, Id, Session, parse_id};
 use sha2::{Digest, Sha256};
 use std::time::Duration;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Keys {
-    pub(crate) session: Session,
-    pub(crate) keep: Duration,
-    pub(crate) count_max: u32,
+    session: Session,
+    /// The parent of the buckets, below the root.
+    parent: &'static str,
+    keep: Duration,
+    count_max: u32,
 }
 
 /// An idempotency key, as read from the ensemble.
 #[derive(Debug)]
 pub(crate) struct Key {
     client: Client,
-    path: String,
-    /// The key's transaction and the version of its znode, if the key is in use.
-    bound: Option<(Id, i32)>,
+    pub(crate) path: String,
+    /// The data and the version of its znode, if the key is in use.
+    bound: Option<(Bytes, i32)>,
     /// Whether creating the key would exceed the limit.
     pub(crate) is_over_limit: bool,
 }
 
 impl Keys {
+    pub(crate) fn new(session: Session, parent: &'static str, limits: Limits) -> Keys {
+        Keys { session, parent, keep: limits.keep_keys, count_max: limits.keys_max }
+    }
+
     fn parent(&self) -> String {
-        format!("{}/keys", self.session.root())
+        format!("{}/{}", self.session.root(), self.parent)
+    }
+
+    /// The response if [`Key::is_over_limit`] is set.
+    pub(crate) fn refusal(&self) -> service::Refusal {
+        let count = self.count_max;
+        service::Refusal::TooMany(format!("the ensemble has about {count} keys: lower --keep-keys"))
+    }
+
+    /// The data of a key that is kept for `time` longer than usual.
+    pub(crate) fn data(&self, id: &str, time: Duration, reason: Option<&str>) -> String {
+        let reason = reason.map(|reason| format!(" {reason}")).unwrap_or_default();
+        format!("{id} {}{reason}", (time + self.keep).as_millis())
     }
 
     pub(crate) async fn read(&self, key: &str) -> Result<Key, Error> {
@@ -41,8 +61,8 @@ impl Keys {
             (format!("{bucket}/{name:032x}"), self.session.client(ENSEMBLE_MAX).await?);
         let (siblings, node) = (client.exists(&bucket), client.get(&path));
         let bound = match if_there(node.await)? {
-            Some((data, stat)) => Some((parse(&data).ok_or_else(|| unfit(&path))?.0, stat.version)),
-            None => None,
+            Some((data, _)) if parse(&data).is_none() => return Err(unfit(&path).into()),
+            found => found.map(|(data, stat)| (data, stat.version)),
         };
         let siblings = siblings.await?.map(|stat| stat.num_children.cast_unsigned());
         if siblings.is_none() {
@@ -55,7 +75,7 @@ impl Keys {
     /// Binds an idempotency key to a transaction whose timeout is `time`. Returns false if another
     /// request bound the key first.
     pub(crate) async fn bind(&self, key: &Key, id: &str, time: Duration) -> Result<bool, Error> {
-        let data = format!("{id} {}", (time + self.keep).as_millis());
+        let data = self.data(id, time, None);
         let written = match key.bound {
             Some((_, version)) => key.client.set(&key.path, data, Some(version)).await.map(drop),
             None => key.client.create(&key.path, data).await.map(drop),
@@ -97,7 +117,7 @@ impl Keys {
                 let mut deletes = Vec::new();
                 for (path, read) in paths.iter().zip(reads) {
                     if let Some((data, stat)) = if_there(read.await)?
-                        && parse(&data).is_some_and(|(_, keep)| age(stat.mtime) > keep)
+                        && parse(&data).is_some_and(|(_, keep, _)| age(stat.mtime) > keep)
                     {
                         deletes.push(client.delete(path, Some(stat.version)));
                     }
@@ -114,13 +134,18 @@ impl Keys {
 
 impl Key {
     pub(crate) fn transaction(&self) -> Option<Id> {
-        self.bound.map(|(id, _)| id)
+        parse_id(self.value()?.0)
+    }
+
+    /// The id, and the reason if there is one.
+    pub(crate) fn value(&self) -> Option<(&str, Option<&str>)> {
+        parse(&self.bound.as_ref()?.0).map(|(id, _, reason)| (id, reason))
     }
 }
 
-fn parse(data: &[u8]) -> Option<(Id, Duration)> {
-    let mut words = std::str::from_utf8(data).ok()?.split(' ');
-    Some((parse_id(words.next()?)?, Duration::from_millis(words.next()?.parse().ok()?)))
+fn parse(data: &[u8]) -> Option<(&str, Duration, Option<&str>)> {
+    let mut words = std::str::from_utf8(data).ok()?.splitn(3, ' ');
+    Some((words.next()?, Duration::from_millis(words.next()?.parse().ok()?), words.next()))
 }
 
 fn unfit(path: &str) -> Refusal {

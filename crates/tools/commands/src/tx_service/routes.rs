@@ -4,7 +4,7 @@ use crate::tx_service::calls::Tried;
 use crate::tx_service::entry::ANSWER_MAX;
 use crate::tx_service::service::{Refusal, Service};
 use crate::tx_service::step::Step;
-use crate::tx_service::{Doubts, Remedy, Resolution, Unresolved, figures};
+use crate::tx_service::{Doubts, Remedy, Resolution, Unresolved, figures, saga_name};
 use axum::body::Bytes;
 use axum::extract::rejection::QueryRejection;
 use axum::extract::{Path, Query, State};
@@ -38,6 +38,15 @@ struct Begin {
     /// Whether to begin a new transaction if the key's transaction was aborted.
     #[serde(default)]
     retry: bool,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Submit {
+    steps: Vec<Step>,
+    /// The time in seconds after which the saga is compensated.
+    timeout: Option<f64>,
+    key: Option<String>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -76,6 +85,8 @@ pub fn routes(service: Arc<Service>) -> Router {
         .route("/v1/transactions/{id}/abort", post(abort))
         .route("/v1/transactions/{id}/steps/{name}/retry", post(retry))
         .route("/v1/transactions/{id}/steps/{name}/give-up", post(give_up))
+        .route("/v1/sagas", post(submit))
+        .route("/v1/sagas/{id}", get(show_saga))
         .route("/v1/in-doubt", get(in_doubt))
         .route("/v1/in-doubt/resolve", post(resolve))
         .route("/openapi.json", get(describe))
@@ -114,6 +125,20 @@ fn seconds(value: Option<f64>, default: Duration, max: Duration) -> Result<Durat
     })
 }
 
+fn checked(key: Option<String>) -> Result<Option<String>, Refusal> {
+    match key {
+        Some(key) if key.len() > KEY_MAX => {
+            Err(Refusal::Bad(format!("a key must not exceed {KEY_MAX} bytes")))
+        }
+        key => Ok(key),
+    }
+}
+
+fn wait_time(query: Result<Query<Wait>, QueryRejection>) -> Result<Duration, Refusal> {
+    let Query(Wait { wait }) = query.map_err(|error| Refusal::Bad(error.body_text()))?;
+    seconds(wait, Duration::ZERO, ANSWER_MAX)
+}
+
 fn transaction(id: &str) -> Result<Id, Refusal> {
     parse_id(id).ok_or_else(|| Refusal::Bad(format!("{id:?} is not a transaction name")))
 }
@@ -122,7 +147,7 @@ async fn begin(State(site): State<Site>, body: Bytes) -> Response {
     site.run(async move |service: Arc<Service>| {
         let Begin { timeout, key, retry } = read(&body)?;
         let time = seconds(timeout, TIME.0, TIME.1)?;
-        let shown = match key {
+        let shown = match checked(key)? {
             Some(key) => service.begin_once(&key, time, retry).await?,
             None if retry => return Err(Refusal::Bad("retry needs a key".to_owned())),
             None => service.begin(time).await?,
@@ -138,9 +163,28 @@ async fn show(
     query: Result<Query<Wait>, QueryRejection>,
 ) -> Response {
     site.run(async move |service: Arc<Service>| {
-        let Query(Wait { wait }) = query.map_err(|error| Refusal::Bad(error.body_text()))?;
-        let wait = seconds(wait, Duration::ZERO, ANSWER_MAX)?;
-        Ok(Json(service.show(transaction(&id)?, wait).await?).into_response())
+        Ok(Json(service.show(transaction(&id)?, wait_time(query)?).await?).into_response())
+    })
+    .await
+}
+
+async fn submit(State(site): State<Site>, body: Bytes) -> Response {
+    site.run(async move |service: Arc<Service>| {
+        let Submit { steps, timeout, key } = read(&body)?;
+        let (key, time) = (checked(key)?, seconds(timeout, SAGA_TIME.0, SAGA_TIME.1)?);
+        let saga = service.sagas.submit(steps, key.as_deref(), time).await?;
+        Ok((StatusCode::ACCEPTED, Json(saga)).into_response())
+    })
+    .await
+}
+
+async fn show_saga(
+    State(site): State<Site>,
+    Path(id): Path<String>,
+    query: Result<Query<Wait>, QueryRejection>,
+) -> Response {
+    site.run(async move |service: Arc<Service>| {
+        Ok(Json(service.sagas.show(&id, wait_time(query)?).await?).into_response())
     })
     .await
 }
@@ -148,11 +192,13 @@ async fn show(
 async fn branch(State(site): State<Site>, Path(id): Path<String>, body: Bytes) -> Response {
     site.run(async move |service: Arc<Service>| {
         let Branch { database, branch } = read(&body)?;
-        let Statements { begin, prepare, abandon, roll_back, .. } =
+        let Statements { begin, guard, release, prepare, abandon, roll_back, .. } =
             service.branch(transaction(&id)?, &database, &branch).await?;
         let statements = json!({
             "database": database,
             "begin": begin,
+            "guard": guard,
+            "release": release,
             "prepare": prepare,
             "abandon": abandon,
             "commit": [],
@@ -208,7 +254,10 @@ async fn give_up(State(site): State<Site>, Path(step): Path<(String, String)>) -
 
 async fn remedy(site: Site, (id, name): (String, String), remedy: Remedy) -> Response {
     site.run(async move |service: Arc<Service>| {
-        if !service.calls.remedy(transaction(&id)?, &name, remedy).await? {
+        if saga_name(&id).is_none() {
+            transaction(&id)?;
+        }
+        if !service.calls.remedy(&id, &name, remedy).await? {
             return Err(Refusal::NotStuck(name));
         }
         Ok((StatusCode::ACCEPTED, Json(json!({ "step": name }))).into_response())
@@ -277,7 +326,7 @@ impl IntoResponse for Refusal {
             Refusal::Bad(_) => StatusCode::BAD_REQUEST,
             Refusal::TooMany(_) => StatusCode::TOO_MANY_REQUESTS,
             Refusal::Failed(Error::Database { .. }) => StatusCode::BAD_GATEWAY,
-            Refusal::Failed(_) => StatusCode::SERVICE_UNAVAILABLE,
+            Refusal::Failed(_) | Refusal::OwnerUnreachable(_) => StatusCode::SERVICE_UNAVAILABLE,
         };
         (code, Json(json!({ "error": error }))).into_response()
     }
@@ -286,3 +335,6 @@ impl IntoResponse for Refusal {
 /// The default and the maximum timeout of a transaction. The timeout also bounds how long the
 /// transaction holds locks.
 const TIME: (Duration, Duration) = (Duration::from_secs(30), Duration::from_secs(3_600));
+/// The default and the maximum timeout of a saga.
+const SAGA_TIME: (Duration, Duration) = (Duration::from_hours(1), Duration::from_hours(30 * 24));
+const KEY_MAX: usize = 200;

@@ -8,6 +8,7 @@ use crate::tx_service::Calls;
 use crate::tx_service::calls::{ENSEMBLE_MAX, NotTried, Tried};
 use crate::tx_service::entry::{ASK_EVERY, Entry, State};
 use crate::tx_service::keys::Keys;
+use crate::tx_service::sagas::{Sagas, keep_adopting};
 use crate::tx_service::step::{Objection, Step};
 use base::boxed;
 use quorate_tx::{
@@ -39,6 +40,9 @@ pub struct Limits {
     pub keys_max: u32,
     /// The maximum number of transactions on this server that have no final outcome.
     pub open_max: usize,
+    /// The maximum number of unfinished sagas in the ensemble. Their names must fit into one
+    /// response.
+    pub sagas_max: usize,
     /// Whether clients may resolve transactions by hand, which can break their atomicity.
     pub allows_resolve: bool,
 }
@@ -49,6 +53,7 @@ impl Default for Limits {
             keep_keys: Duration::from_secs(3_600),
             keys_max: 5_000_000,
             open_max: 200_000,
+            sagas_max: 20_000,
             allows_resolve: false,
         }
     }
@@ -59,6 +64,7 @@ pub struct Service {
     pub(crate) coordinator: Coordinator,
     pub(crate) databases: SortedMap<String, Database>,
     pub(crate) calls: Calls,
+    pub(crate) sagas: Arc<Sagas>,
     pub(crate) allows_resolve: bool,
     keys: Keys,
     open_max: usize,
@@ -104,6 +110,11 @@ pub(crate) enum Refusal {
     NoTransaction(String),
     #[error("{0} belongs to the server at {1}")]
     Elsewhere(String, String),
+    #[error(
+        "{0} belongs to another process with this server's URL; if that has crashed, the outcome \
+         is known once its session has expired"
+    )]
+    OwnerUnreachable(String),
     #[error("the transaction has ended")]
     Ended(State),
     #[error("{0:?} is not a database of this server")]
@@ -130,14 +141,16 @@ impl Service {
         calls: Calls,
         limits: Limits,
     ) -> Arc<Service> {
-        let Limits { keep_keys: keep, keys_max: count_max, open_max, allows_resolve } = limits;
+        let Limits { open_max, allows_resolve, .. } = limits;
         coordinator.add(&calls);
-        let (keys, table) =
-            (Keys { session: coordinator.session(), keep, count_max }, Mutex::default());
+        let (keys, table) = (Keys::new(coordinator.session(), "keys", limits), Mutex::default());
+        let sagas = Arc::new(Sagas::new(calls.clone(), limits));
+        tokio::spawn(boxed(keep_adopting(Arc::downgrade(&sagas))));
         let service = Arc::new(Service {
             coordinator,
             databases,
             calls,
+            sagas,
             keys,
             allows_resolve,
             open_max,
@@ -160,9 +173,6 @@ impl Service {
         time: Duration,
         retries: bool,
     ) -> Result<Shown, Refusal> {
-        if name.len() > KEY_MAX {
-            return Err(Refusal::Bad(format!("a key must not exceed {KEY_MAX} bytes")));
-        }
         loop {
             let key = self.keys.read(name).await?;
             if let Some(id) = key.transaction() {
@@ -182,10 +192,7 @@ impl Service {
                 }
             }
             if key.is_over_limit {
-                let count = self.keys.count_max;
-                return Err(Refusal::TooMany(format!(
-                    "the ensemble has about {count} keys: lower --keep-keys"
-                )));
+                return Err(self.keys.refusal());
             }
             // The transaction must be in the table before another request can read its key.
             let (id, entry) = self.open(time).await?;
@@ -230,7 +237,10 @@ impl Service {
         if let Status::InProgress(label) = &status
             && label.starts_with("http")
         {
-            return Err(Refusal::Elsewhere(show_id(id), label.clone()));
+            return Err(match label == self.coordinator.session().label() {
+                true => Refusal::OwnerUnreachable(show_id(id)),
+                false => Refusal::Elsewhere(show_id(id), label.clone()),
+            });
         }
         State::of(&status).map(Found::Decided).ok_or(Refusal::NoTransaction(show_id(id)))
     }
@@ -305,7 +315,11 @@ impl Service {
     pub(crate) async fn show(&self, id: Id, wait: Duration) -> Result<Shown, Refusal> {
         let until = Instant::now() + wait;
         loop {
-            match self.find(id).await? {
+            let found = match self.find(id).await {
+                Err(Refusal::OwnerUnreachable(_)) => Found::Decided(State::Unknown),
+                found => found?,
+            };
+            match found {
                 Found::Here(entry) => {
                     return Ok(Shown::of(id, &entry, entry.wait(wait, State::is_final).await));
                 }
@@ -361,8 +375,9 @@ impl Database {
     ) -> Result<(BranchName, Statements), Error> {
         Ok(match self {
             Database::Postgres(database) => {
-                let branch = transaction.branch(&Lent(database.clone()), label).await?;
-                (branch.clone(), Lent::<Postgres>::statements(branch, time))
+                let database = Lent(database.clone());
+                let branch = transaction.branch(&database, label).await?;
+                (branch.clone(), database.statements_for_own_role(branch, time))
             }
             Database::MariaDb(database) => {
                 let branch = transaction.branch(&Lent(database.clone()), label).await?;
@@ -376,6 +391,12 @@ impl Database {
             Database::Postgres(database) => database.disconnect(branch).await,
             Database::MariaDb(database) => database.disconnect(branch).await,
         }
+    }
+}
+
+impl From<quorate_client::Error> for Refusal {
+    fn from(error: quorate_client::Error) -> Refusal {
+        Refusal::Failed(error.into())
     }
 }
 
@@ -401,15 +422,15 @@ async fn in_time<T>(work: impl Future<Output = Result<T, Error>>) -> Result<T, E
 }
 
 async fn expire_keys(service: Weak<Service>, period: Duration) {
-    while let Some(keys) = service.upgrade().map(|service| service.keys.clone()) {
-        if let Err(error) = keys.expire().await {
-            tracing::warn!(%error, "cannot remove expired keys; retrying later");
+    while let Some(all) = service.upgrade().map(|it| [it.keys.clone(), it.sagas.ended.clone()]) {
+        for keys in all {
+            if let Err(error) = keys.expire().await {
+                tracing::warn!(%error, "cannot remove expired keys; retrying later");
+            }
         }
-        drop(keys);
         tokio::time::sleep(period).await;
     }
 }
 
-const KEY_MAX: usize = 200;
 const BRANCHES_MAX: usize = 1_000;
 const RECENT_MAX: usize = 10_000;

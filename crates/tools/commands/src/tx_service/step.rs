@@ -8,7 +8,7 @@ use axum::http::{HeaderName, HeaderValue};
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 use sorted::SortedMap;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 /// The try, confirm and cancel requests of one participating service.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -29,9 +29,9 @@ pub(crate) struct Step {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) timeout: Option<f64>,
     /// How many times the try request is retried if it gets no response, or a status of 500 or
-    /// more.
-    #[serde(default, skip_serializing)]
-    pub(crate) try_retries: u32,
+    /// more. By default it is not retried in a transaction, and until the timeout in a saga.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) try_retries: Option<u32>,
     /// How many times a confirm or cancel is retried before the step waits for an operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) finish_retries: Option<u32>,
@@ -81,7 +81,7 @@ pub(crate) enum Header {
     },
 }
 
-/// Why a confirm or cancel has not succeeded yet.
+/// Why a confirm or cancel, or the try of a saga, has not succeeded yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Trouble {
     pub(crate) action: String,
@@ -125,15 +125,8 @@ impl Step {
             return invalid("retry_interval must be between 0 and 3600 s");
         }
         let later = || self.confirm.iter().chain(&self.cancel);
-        let stored = self.headers.iter().chain(later().flat_map(|request| &request.headers));
-        for (name, value) in stored {
-            if matches!(value, Header::Text(_)) && is_credential(name) {
-                return invalid(&format!(
-                    "the header {name:?} would be stored in the ensemble: put its value into the \
-                     server's --secrets file, and send {{\"secret\": NAME}}"
-                ));
-            }
-        }
+        check_storable(&self.headers)?;
+        later().try_for_each(|request| check_storable(&request.headers))?;
         later()
             .chain([&self.attempt])
             .try_for_each(|request| self.headers_of(request, policy).map(drop))
@@ -178,7 +171,8 @@ impl Step {
     /// because no other server ever sends that request.
     pub(crate) fn stored(&self) -> Step {
         let url = self.attempt.url.split('?').next().unwrap_or_default().to_owned();
-        Step { attempt: Request { url, body: None, headers: Headers::new() }, ..self.clone() }
+        let attempt = Request { url, body: None, headers: Headers::new() };
+        Step { attempt, try_retries: None, failure: None, ..self.clone() }
     }
 
     pub(crate) fn timeout(&self) -> Duration {
@@ -191,7 +185,27 @@ impl Step {
 
     /// Whether the step has exhausted its retries, and waits for an operator.
     pub(crate) fn is_suspended(&self) -> bool {
-        self.failure.as_ref().zip(self.finish_retries).is_some_and(|(it, max)| it.attempts > max)
+        let failure = self.failure.as_ref().filter(|failure| failure.action != "try");
+        failure.zip(self.finish_retries).is_some_and(|(it, max)| it.attempts > max)
+    }
+
+    /// Whether the last call has failed so recently that the next one must wait.
+    pub(crate) fn must_pause(&self) -> bool {
+        let failure = self.failure.as_ref().filter(|failure| failure.attempts > 0);
+        // Use the absolute difference: another server may have recorded the last failure, and its
+        // clock may be ahead of this server's.
+        let waited = failure.map(|it| Duration::from_millis(now_ms().abs_diff(it.last_ms)));
+        waited.zip(self.retry_interval()).is_some_and(|(waited, pause)| waited < pause)
+    }
+
+    /// Records a failure after `calls` more calls, and returns how many have failed in all.
+    pub(crate) fn note_failure(&mut self, action: &str, error: &str, calls: u32) -> u32 {
+        let (error, last_ms) = (shortened(error), now_ms());
+        let (before, first_ms) =
+            self.failure.as_ref().map_or((0, last_ms), |it| (it.attempts, it.first_ms));
+        let (action, attempts) = (action.to_owned(), before.saturating_add(calls));
+        self.failure = Some(Trouble { action, attempts, error, first_ms, last_ms });
+        attempts
     }
 }
 
@@ -201,6 +215,19 @@ impl Request {
     }
 }
 
+/// Checks that these headers hold no credential, so that the ensemble may store them.
+pub(crate) fn check_storable(headers: &Headers) -> Result<(), Objection> {
+    let is_literal = |(name, value): &(&String, &Header)| {
+        matches!(value, Header::Text(_)) && is_credential(name)
+    };
+    headers.iter().find(is_literal).map_or(Ok(()), |(name, _)| {
+        Err(Objection::Invalid(format!(
+            "the header {name:?} would be stored in the ensemble: put its value into the server's \
+             --secrets file, and send {{\"secret\": NAME}}"
+        )))
+    })
+}
+
 fn duration(seconds: Option<f64>) -> Option<Duration> {
     Duration::try_from_secs_f64(seconds?.min(SECONDS_MAX)).ok()
 }
@@ -208,6 +235,16 @@ fn duration(seconds: Option<f64>) -> Option<Duration> {
 pub(crate) fn is_credential(header: &str) -> bool {
     let header = header.to_ascii_lowercase().replace(['-', '_'], "");
     CREDENTIALS.iter().any(|word| header.contains(word))
+}
+
+/// The part of an error that the ensemble stores.
+pub(crate) fn shortened(error: &str) -> String {
+    error.chars().take(300).collect()
+}
+
+pub(crate) fn now_ms() -> u64 {
+    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
 const CREDENTIALS: [&str; 7] =

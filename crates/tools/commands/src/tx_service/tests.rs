@@ -3,4 +3,5 @@
 mod api;
 mod fixture;
 mod outcomes;
+mod sagas;
 mod steps;

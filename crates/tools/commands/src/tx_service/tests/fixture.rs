@@ -11,7 +11,7 @@ use quorate_tx::Coordinator;
 use serde_json::{Value, json};
 use sorted::SortedMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::{Duration, Instant};
 use web::{Port, Speaks, Web};
@@ -21,6 +21,8 @@ pub(super) struct Fixture {
     web: Web,
     pub(super) url: String,
     pub(super) shop: Arc<Shop>,
+    /// How many API servers were started.
+    servers: AtomicUsize,
 }
 
 #[derive(Default)]
@@ -45,7 +47,7 @@ fn port() -> Port {
         address: "127.0.0.1".to_owned(),
         port: 0,
         idle_max: Port::IDLE_MAX,
-        connections_max: 100,
+        connections_max: 400,
         speaks: Speaks::Plain,
         access: web::Access::default(),
     }
@@ -82,7 +84,8 @@ impl Fixture {
         let (web, shop) = (Web::start().unwrap(), Arc::new(Shop::default()));
         let service = Router::new().route("/do", post(serve)).with_state(Arc::clone(&shop));
         let url = format!("http://{}/do", web.open(port(), service).unwrap());
-        Fixture { ensemble: quorate_test::Server::start().unwrap(), web, url, shop }
+        let ensemble = quorate_test::Server::start().unwrap();
+        Fixture { ensemble, web, url, shop, servers: AtomicUsize::new(0) }
     }
 
     pub(super) fn policy(&self) -> Policy {
@@ -97,9 +100,12 @@ impl Fixture {
     }
 
     pub(super) async fn server_with(&self, policy: Policy, limits: Limits) -> Server {
-        let setup = Coordinator::at(self.ensemble.address())
-            .label("http://tx.example")
-            .record_every_outcome();
+        let url = format!("http://tx{}.example", self.servers.fetch_add(1, Ordering::Relaxed));
+        self.server_at(&url, policy, limits).await
+    }
+
+    pub(super) async fn server_at(&self, url: &str, policy: Policy, limits: Limits) -> Server {
+        let setup = Coordinator::at(self.ensemble.address()).label(url).record_every_outcome();
         let coordinator =
             setup.sweep_every(Some(Duration::from_millis(100))).start().await.unwrap();
         let calls = Calls::new(coordinator.session(), policy);

@@ -16,7 +16,7 @@ async fn any_server_reports_the_outcome() {
     assert_eq!(first.end(&committed, "commit").await, "committed");
     assert_eq!(first.end(&aborted, "abort").await, "aborted");
     let (status, told) = second.post(&format!("{open}/commit"), &json!({})).await;
-    assert_eq!((status, &told["server"]), (421, &json!("http://tx.example")));
+    assert_eq!((status, &told["server"]), (421, &json!("http://tx0.example")));
     assert_eq!(second.outcome(&committed).await, "committed");
     assert_eq!(second.end(&aborted, "commit").await, "aborted");
     first.coordinator.close(Duration::ZERO).await;
@@ -84,4 +84,16 @@ async fn keys_are_limited_and_expire() {
         server.post(BEGIN, &key(0)).await.1["repeated"].is_null()
     };
     soon("the key expires", has_expired).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restarted_server_does_not_refer_clients_to_itself() {
+    let fixture = Fixture::start();
+    let start = async || fixture.server_at("http://tx", fixture.policy(), Limits::default()).await;
+    let (before, after) = (start().await, start().await);
+    let order = before.begin().await;
+    assert_eq!(after.post(&format!("{order}/commit"), &json!({})).await.0, 503);
+    assert_eq!(after.get(&order).await.1["state"], "unknown");
+    before.coordinator.close(Duration::ZERO).await;
+    assert_eq!(after.outcome(&order).await, "aborted");
 }

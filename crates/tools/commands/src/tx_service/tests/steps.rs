@@ -184,3 +184,22 @@ async fn the_manuals_step_sends_its_secret_and_stores_none() {
     let error = Secrets::open(file.path()).unwrap_err();
     assert!(error.contains("line 1") && !error.contains("s3cret"), "{error}");
 }
+
+/// A sweep waits 5 s for a call that hangs, so 16 at a time would take longer than `soon` waits.
+#[tokio::test(flavor = "multi_thread")]
+async fn cancels_that_hang_do_not_delay_each_other() {
+    const COUNT: usize = 160;
+    let fixture = Fixture::start();
+    let (lost, mut step) = (fixture.server().await, fixture.step("stock", "1"));
+    (step["cancel"]["body"], step["timeout"]) = (json!("hang"), json!(3_600));
+    for _ in 0..COUNT {
+        lost.step(&lost.begin_with(&json!({ "timeout": 600 })).await, &step).await;
+    }
+    let (_other, mut cancels) = (fixture.server().await, 0);
+    lost.coordinator.close(Duration::ZERO).await;
+    soon("all are sent", async || {
+        cancels += fixture.told().iter().filter(|line| line.starts_with("cancel")).count();
+        cancels >= COUNT
+    })
+    .await;
+}

@@ -1,0 +1,323 @@
+//! Sagas that callers submit in one request, and that any server finishes.
+//!
+//! | znode | content |
+//! |---|---|
+//! | `ROOT/sagas/open/NAME` | the steps and the progress; NAME is a hash of the key, or random |
+//! | `ROOT/sagas/claims/NAME` | ephemeral: a server is driving the saga |
+//! | `ROOT/sagas/ended/XX/HASH` | the id and the outcome, kept like an idempotency key |
+//!
+//! A saga's id is `saga-NAME-`, a random number and a checksum of the steps. So a key that has expired
+//! gives a new id, and a key cannot be reused for other steps. Claims only avoid duplicate calls;
+//! `saga` is safe without them.
+
+use crate::tx_service::calls::{Calls, LIST_MAX, unclear};
+use crate::tx_service::entry::ASK_EVERY;
+use crate::tx_service::keys::Keys;
+use crate::tx_service::saga::{Phase, Progress};
+use crate::tx_service::service::{Limits, Refusal};
+use crate::tx_service::step::{Step, check_storable, now_ms};
+use crate::tx_service::step_list::StepList;
+use base::boxed;
+use quorate_client::{Client, Error, Mode, Transaction, if_there};
+use quorate_tx::Failure;
+use serde::Serialize;
+use sha2::{Digest, Sha256};
+use sorted::SortedSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+#[derive(Debug)]
+pub(crate) struct Sagas {
+    calls: Calls,
+    pub(crate) ended: Keys,
+    open_max: usize,
+    /// The names of the sagas that this server drives.
+    driven: Mutex<SortedSet<String>>,
+    is_stopping: AtomicBool,
+}
+
+/// A saga as the API returns it.
+#[derive(Debug, Serialize)]
+pub(crate) struct SagaState {
+    id: String,
+    pub(crate) state: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    reason: Option<String>,
+    /// Whether an earlier request with the same key has submitted the saga.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    repeated: bool,
+}
+
+impl Sagas {
+    pub(crate) fn new(calls: Calls, limits: Limits) -> Sagas {
+        let ended = Keys::new(calls.shared.session.clone(), "sagas/ended", limits);
+        let (driven, is_stopping) = Default::default();
+        Sagas { calls, ended, open_max: limits.sagas_max, driven, is_stopping }
+    }
+
+    fn root(&self) -> &str {
+        self.calls.shared.session.root()
+    }
+
+    fn claim_path(&self, name: &str) -> String {
+        format!("{}/sagas/claims/{name}", self.root())
+    }
+
+    fn driven(&self) -> MutexGuard<'_, SortedSet<String>> {
+        self.driven.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Stores a saga and starts it, unless its key has one already.
+    pub(crate) async fn submit(
+        self: &Arc<Sagas>,
+        steps: Vec<Step>,
+        key: Option<&str>,
+        time: Duration,
+    ) -> Result<SagaState, Refusal> {
+        self.check(&steps)?;
+        let name = match key {
+            Some(key) => hex(&Sha256::digest(key)[..NAME_BYTES]),
+            None => random(NAME_BYTES)?,
+        };
+        let checksum = Sha256::digest(serde_json::to_vec(&steps).expect("all keys are texts"));
+        let checksum = hex(&checksum[..4]);
+        let id = format!("saga-{name}-{}{checksum}", random(8)?);
+        let deadline_ms = now_ms().saturating_add(time.as_millis().try_into().unwrap_or(u64::MAX));
+        let saga = Progress { id, deadline_ms, phase: Phase::Trying(0) };
+        let (node, state) = (node_of(self.root(), &name), SagaState::of(&saga));
+        let list = StepList { saga: Some(saga), steps: steps.into(), node, version: 0 };
+        if list.encode().len() > LIST_MAX {
+            return Err(Refusal::Bad(format!("a saga must not exceed {LIST_MAX} bytes")));
+        }
+        loop {
+            if let Some(earlier) = self.find(&name).await? {
+                if !earlier.id.ends_with(&checksum) {
+                    let text = format!("the key belongs to {}, which has other steps", earlier.id);
+                    return Err(Refusal::Bad(text));
+                }
+                return Ok(SagaState { repeated: true, ..earlier });
+            }
+            if self.create(&name, &list).await? {
+                self.start(name);
+                return Ok(state);
+            }
+        }
+    }
+
+    fn check(&self, steps: &[Step]) -> Result<(), Refusal> {
+        if !(1..=STEPS_MAX).contains(&steps.len()) {
+            return Err(Refusal::Bad(format!("a saga must have 1 to {STEPS_MAX} steps")));
+        }
+        for (at, step) in steps.iter().enumerate() {
+            step.check(&self.calls.shared.policy)?;
+            check_storable(&step.attempt.headers)?;
+            if steps[..at].iter().any(|other| other.name == step.name) {
+                return Err(Refusal::Bad(format!("another step has the name {:?}", step.name)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns false if the caller must look for a saga of this name again.
+    async fn create(&self, name: &str, list: &StepList) -> Result<bool, Refusal> {
+        let (client, ended) = (self.calls.client().await?, self.ended.read(name).await?);
+        let parent = format!("{}/sagas/open", self.root());
+        let Some(stat) = client.exists(&parent).await? else {
+            client.create_all(&format!("{}/sagas/claims", self.root())).await?;
+            client.create_all(&parent).await?;
+            return Ok(false);
+        };
+        if ended.is_over_limit {
+            return Err(self.ended.refusal());
+        }
+        if usize::try_from(stat.num_children).is_ok_and(|count| count >= self.open_max) {
+            return Err(Refusal::TooMany(format!("{} sagas are unfinished", self.open_max)));
+        }
+        // Creating and deleting the outcome checks that no saga of this name has just ended.
+        let request = Transaction::new().create(&ended.path, "", Mode::Persistent);
+        let request = request.delete(&ended.path, None);
+        match client.multi(request.create(&list.node, list.encode(), Mode::Persistent)).await {
+            Err(Error::Transaction { error, .. }) if *error == Error::NodeExists => Ok(false),
+            created => Ok(created.map(|_| true)?),
+        }
+    }
+
+    /// The state of a saga. Waits up to `wait` for a final state.
+    pub(crate) async fn show(&self, id: &str, wait: Duration) -> Result<SagaState, Refusal> {
+        let name =
+            saga_name(id).ok_or_else(|| Refusal::Bad(format!("{id:?} is not a saga's id")))?;
+        let (until, mut pause) = (Instant::now() + wait, ASK_EVERY / 32);
+        loop {
+            let saga = self.find(name).await?.filter(|saga| saga.id == id);
+            let saga = saga.ok_or_else(|| Refusal::NoTransaction(id.to_owned()))?;
+            if [COMMITTED, ABORTED].contains(&saga.state) || Instant::now() >= until {
+                return Ok(saga);
+            }
+            sleep(pause).await;
+            pause = (pause * 2).min(ASK_EVERY);
+        }
+    }
+
+    /// Reads the outcome last, because it replaces the open saga.
+    async fn find(&self, name: &str) -> Result<Option<SagaState>, Refusal> {
+        let client = self.calls.client().await?;
+        client.sync(self.root()).await?;
+        let open = StepList::read(&client, &node_of(self.root(), name)).await?;
+        if let Some(saga) = open.and_then(|list| list.saga) {
+            return Ok(Some(SagaState::of(&saga)));
+        }
+        Ok(self.ended.read(name).await?.value().map(|(id, reason)| {
+            let state = if reason.is_some() { ABORTED } else { COMMITTED };
+            SagaState {
+                id: id.to_owned(),
+                state,
+                reason: reason.map(str::to_owned),
+                repeated: false,
+            }
+        }))
+    }
+
+    fn start(self: &Arc<Sagas>, name: String) {
+        if self.driven().insert(name.clone()) {
+            tokio::spawn(boxed(drive(Arc::downgrade(self), name)));
+        }
+    }
+
+    /// Advances a saga as far as possible. Returns `Ok` when this server has no more to do for it.
+    async fn run(&self, name: &str) -> Result<(), Failure> {
+        let client = self.calls.client().await.map_err(unclear)?;
+        if !self.claim(&client, name).await.map_err(unclear)? {
+            return Ok(());
+        }
+        let list = StepList::read(&client, &node_of(self.root(), name)).await.map_err(unclear)?;
+        if let Some(mut list) = list {
+            self.calls.advance(&client, &mut list).await?;
+            self.end(&client, name, &list).await.map_err(unclear)?;
+        }
+        if_there(client.delete(&self.claim_path(name), None).await).map(drop).map_err(unclear)
+    }
+
+    async fn claim(&self, client: &Client, name: &str) -> Result<bool, Error> {
+        if self.is_stopping.load(Ordering::Relaxed) {
+            return Ok(false);
+        }
+        let path = self.claim_path(name);
+        match client.exists(&path).await? {
+            Some(stat) => Ok(stat.ephemeral_owner == client.status().identity.session_id),
+            None => client.create(&path, "").mode(Mode::Ephemeral).await.map(|_| true),
+        }
+    }
+
+    /// Replaces the open saga by its outcome.
+    async fn end(
+        &self,
+        client: &Client,
+        name: &str,
+        list: &StepList,
+    ) -> Result<(), quorate_tx::Error> {
+        let Some(saga) = list.saga.as_ref().map(SagaState::of) else { return Ok(()) };
+        let (path, data) = (
+            self.ended.read(name).await?.path,
+            self.ended.data(&saga.id, Duration::ZERO, saga.reason.as_deref()),
+        );
+        let request = Transaction::new().delete(&list.node, Some(list.version));
+        client.multi(request.create(&path, data, Mode::Persistent)).await?;
+        Ok(())
+    }
+
+    async fn adopt_unclaimed(self: &Arc<Sagas>) -> Result<(), quorate_tx::Error> {
+        let client = self.calls.client().await?;
+        let open = open_sagas(&client, self.root()).await?;
+        if !open.is_empty() {
+            let claims = client.children(&format!("{}/sagas/claims", self.root())).await?;
+            let claims: SortedSet<String> = claims.into_iter().collect();
+            open.into_iter()
+                .filter(|name| !claims.contains(name))
+                .for_each(|name| self.start(name));
+        }
+        Ok(())
+    }
+
+    /// Gives up this server's claims, so that other servers need not wait for its session to end.
+    pub(crate) async fn stop(&self) {
+        self.is_stopping.store(true, Ordering::Relaxed);
+        let paths: Vec<String> = self.driven().iter().map(|name| self.claim_path(name)).collect();
+        let Ok(client) = self.calls.client().await else { return };
+        let deletes: Vec<_> = paths.iter().map(|path| client.delete(path, None)).collect();
+        for delete in deletes {
+            let _ = delete.await; // the end of the session has the same effect
+        }
+    }
+}
+
+impl SagaState {
+    fn of(saga: &Progress) -> SagaState {
+        let (state, reason) = match &saga.phase {
+            Phase::Trying(_) | Phase::Confirming => ("running", None),
+            Phase::Compensating(reason) => ("compensating", Some(reason.clone())),
+        };
+        SagaState { id: saga.id.clone(), state, reason, repeated: false }
+    }
+}
+
+async fn drive(sagas: Weak<Sagas>, name: String) {
+    let mut pause = RETRY_AFTER.0;
+    while let Some(sagas) = sagas.upgrade() {
+        let Err(failure) = sagas.run(&name).await else {
+            sagas.driven().remove(&name);
+            return;
+        };
+        tracing::debug!(name, %failure, "a saga will be retried");
+        drop(sagas);
+        sleep(pause).await;
+        pause = (pause * 2).min(RETRY_AFTER.1);
+    }
+}
+
+/// Takes over the sagas of servers that have stopped.
+pub(crate) async fn keep_adopting(sagas: Weak<Sagas>) {
+    while let Some(sagas) = sagas.upgrade() {
+        if let Err(error) = sagas.adopt_unclaimed().await {
+            tracing::debug!(%error, "cannot look for sagas without a server");
+        }
+        drop(sagas);
+        sleep(ADOPT_EVERY).await;
+    }
+}
+
+/// The name of the saga with this id, if it is the id of a saga.
+pub(crate) fn saga_name(id: &str) -> Option<&str> {
+    let (name, _) = id.strip_prefix("saga-")?.split_once('-')?;
+    (name.len() == NAME_BYTES * 2 && name.bytes().all(|it| it.is_ascii_hexdigit())).then_some(name)
+}
+
+pub(crate) fn node_of(root: &str, name: &str) -> String {
+    format!("{root}/sagas/open/{name}")
+}
+
+/// The names of the unfinished sagas.
+pub(crate) async fn open_sagas(client: &Client, root: &str) -> Result<Vec<String>, Error> {
+    Ok(if_there(client.children(&format!("{root}/sagas/open")).await)?.unwrap_or_default())
+}
+
+fn random(count: usize) -> Result<String, Error> {
+    let mut bytes = vec![0; count];
+    getrandom::fill(&mut bytes).map_err(|error| Error::NoEntropy(error.to_string()))?;
+    Ok(hex(&bytes))
+}
+
+fn hex(bytes: &[u8]) -> String {
+    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 0xf]);
+    digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect()
+}
+
+const COMMITTED: &str = "committed";
+const ABORTED: &str = "aborted";
+const NAME_BYTES: usize = 16;
+/// Each successful try rewrites the saga's znode.
+const STEPS_MAX: usize = 100;
+/// The first and the longest pause after a failed call.
+const RETRY_AFTER: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(10));
+const ADOPT_EVERY: Duration = Duration::from_secs(1);

@@ -1,0 +1,51 @@
+//! The steps of a transaction or a saga that the ensemble stores in one znode.
+
+use crate::tx_service::saga::Progress;
+use crate::tx_service::step::Step;
+use quorate_client::{Client, Error, if_there};
+use serde::{Deserialize, Serialize};
+use std::collections::VecDeque;
+
+/// The steps that are not finished, with the version of their znode.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct StepList {
+    /// `None` for a transaction, whose znode holds only the array of steps.
+    pub(crate) saga: Option<Progress>,
+    pub(crate) steps: VecDeque<Step>,
+    #[serde(skip)]
+    pub(crate) node: String,
+    #[serde(skip)]
+    pub(crate) version: i32,
+}
+
+impl StepList {
+    pub(crate) async fn read(client: &Client, node: &str) -> Result<Option<StepList>, Error> {
+        let Some((data, stat)) = if_there(client.get(node).await)? else { return Ok(None) };
+        let (node, version) = (node.to_owned(), stat.version);
+        let parsed = if data.starts_with(b"{") {
+            serde_json::from_slice(&data).map(|list: StepList| (list.saga, list.steps))
+        } else {
+            serde_json::from_slice(&data).map(|steps| (None, steps))
+        };
+        match parsed {
+            Ok((saga, steps)) => Ok(Some(StepList { saga, steps, node, version })),
+            Err(error) => {
+                Err(Error::Unfit { path: node, why: format!("not a list of steps: {error}") })
+            }
+        }
+    }
+
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let text = match self.saga {
+            Some(_) => serde_json::to_vec(self),
+            None => serde_json::to_vec(&self.steps),
+        };
+        text.expect("a step is plain data")
+    }
+
+    /// Fails if an operator or another server has changed the list.
+    pub(crate) async fn save(&mut self, client: &Client) -> Result<(), Error> {
+        self.version = client.set(&self.node, self.encode(), Some(self.version)).await?.version;
+        Ok(())
+    }
+}

@@ -1,0 +1,151 @@
+//! Sagas that a caller submits in one request.
+
+use super::fixture::{Fixture, Server, soon};
+use crate::tx_service::Limits;
+use serde_json::{Value, json};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+const SAGAS: &str = "/v1/sagas";
+
+/// A saga whose steps `a`, `b` and so on have these bodies in their tries.
+fn saga(fixture: &Fixture, bodies: &[&str]) -> Value {
+    let steps = bodies.iter().zip('a'..).map(|(body, name)| {
+        let mut step = fixture.step(&name.to_string(), body);
+        step["confirm"] = Value::Null;
+        step
+    });
+    json!({ "steps": steps.collect::<Vec<_>>() })
+}
+
+async fn submit(server: &Server, saga: &Value) -> String {
+    let (status, told) = server.post(SAGAS, saga).await;
+    assert_eq!(status, 202, "{told}");
+    format!("{SAGAS}/{}", told["id"].as_str().unwrap())
+}
+
+/// The actions and steps of the calls so far.
+fn calls(fixture: &Fixture) -> String {
+    let call = |line: &String| line.split(' ').take(2).collect::<Vec<_>>().join(" ");
+    fixture.told().iter().map(call).collect::<Vec<_>>().join(", ")
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_saga_is_retried_or_compensated_in_reverse() {
+    let fixture = Fixture::start();
+    let (server, other) = (fixture.server().await, fixture.server().await);
+    let mut retried = saga(&fixture, &["1", "third", "1"]);
+    retried["steps"][0] = fixture.step("a", "1");
+    assert_eq!(other.outcome(&submit(&server, &retried).await).await, "committed");
+    assert_eq!(calls(&fixture), "try a, try b, try b, try b, try c, confirm a");
+
+    let refused = submit(&server, &saga(&fixture, &["1", "refuse", "1"])).await;
+    assert_eq!(other.outcome(&refused).await, "aborted");
+    assert!(other.get(&refused).await.1["reason"].as_str().unwrap().starts_with("b: 409"));
+    assert_eq!(calls(&fixture), "try a, try b, cancel b, cancel a");
+
+    fixture.shop.is_broken.store(true, Ordering::Relaxed);
+    let mut limited = saga(&fixture, &["fragile", "1"]);
+    limited["steps"][0]["try_retries"] = json!(1);
+    assert_eq!(other.outcome(&submit(&server, &limited).await).await, "aborted");
+    assert_eq!(calls(&fixture), "try a, try a, cancel a");
+
+    let mut late = saga(&fixture, &["fragile"]);
+    late["timeout"] = json!(0.3);
+    assert_eq!(other.outcome(&submit(&server, &late).await).await, "aborted");
+    assert!(calls(&fixture).ends_with("cancel a"));
+    let client = fixture.client().await;
+    let claims = async || client.children("/quorate/tx/sagas/claims").await.unwrap();
+    soon("no claim is left", async || claims().await.is_empty()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_starts_one_saga_until_it_expires() {
+    let fixture = Fixture::start();
+    let limits = Limits { keep_keys: Duration::from_secs(4), ..Limits::default() };
+    let server = fixture.server_with(fixture.policy(), limits).await;
+    let (other, mut order) = (fixture.server().await, saga(&fixture, &["1"]));
+    order["key"] = json!("order 77");
+    let (first, second) = tokio::join!(submit(&server, &order), submit(&server, &order));
+    assert_eq!((other.outcome(&first).await, &second), (json!("committed"), &first));
+    let (_, told) = other.post(SAGAS, &order).await;
+    assert_eq!((&told["repeated"], &told["state"]), (&json!(true), &json!("committed")));
+    assert_eq!(calls(&fixture), "try a");
+    soon("the outcome expires", async || other.get(&first).await.0 == 404).await;
+    assert_ne!(submit(&server, &order).await, first, "a barrier would skip the steps");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn another_server_continues_a_saga_whose_server_hangs() {
+    let fixture = Fixture::start();
+    let (server, mut order) = (fixture.server().await, saga(&fixture, &["1", "hang", "1"]));
+    order["steps"][1]["timeout"] = json!(3_600);
+    let id = submit(&server, &order).await;
+    fixture.wait_for_call("try b").await;
+    assert_eq!(calls(&fixture), "try a, try b");
+    let other = fixture.server().await;
+    fixture.expire_sessions().await;
+    fixture.wait_for_call("try b").await;
+    assert_eq!(
+        (calls(&fixture), &other.get(&id).await.1["state"]),
+        ("try b".to_owned(), &json!("running"))
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_operator_sees_and_gives_up_the_stuck_steps_of_a_saga() {
+    let fixture = Fixture::start();
+    let (server, mut order) = (fixture.server().await, saga(&fixture, &["fragile", "refuse"]));
+    fixture.shop.is_broken.store(true, Ordering::Relaxed);
+    order["steps"][0]["cancel"]["body"] = json!("fragile");
+    let id = submit(&server, &order).await;
+    for (action, state) in [("try", "running"), ("cancel", "compensating")] {
+        soon(action, async || server.stuck().await["action"] == action).await;
+        assert_eq!(server.get(&id).await.1["state"], state);
+        let name = server.stuck().await["transaction"].as_str().unwrap().to_owned();
+        let give_up = format!("/v1/transactions/{name}/steps/a/give-up");
+        assert_eq!(server.post(&give_up, &json!({})).await.0, 202);
+    }
+    assert_eq!(server.outcome(&id).await, "aborted");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn invalid_sagas_and_too_many_are_refused() {
+    let fixture = Fixture::start();
+    let limits = Limits { sagas_max: 1, ..Limits::default() };
+    let server = fixture.server_with(fixture.policy(), limits).await;
+    let with = |field: &str, value: Value| {
+        let mut order = saga(&fixture, &["1", "1"]);
+        order["steps"][1][field] = value;
+        order
+    };
+    for (order, status, text) in [
+        (saga(&fixture, &[]), 400, "1 to 100 steps"),
+        (with("name", json!("a")), 400, "another step"),
+        (with("try", json!({ "url": "http://127.0.0.1:9/do" })), 403, "may not call"),
+        (
+            with("try", json!({ "url": fixture.url, "headers": { "Cookie": "1" } })),
+            400,
+            "--secrets",
+        ),
+        (saga(&fixture, &[&"x".repeat(262_144)]), 400, "262144"),
+    ] {
+        let (told, answer) = server.post(SAGAS, &order).await;
+        assert!(told == status && answer["error"].to_string().contains(text), "{told} {answer}");
+    }
+    assert_eq!((server.get("/v1/sagas/12-1").await.0, calls(&fixture)), (400, String::new()));
+    submit(&server, &saga(&fixture, &["hang"])).await;
+    assert_eq!(server.post(SAGAS, &saga(&fixture, &["1"])).await.0, 429);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_cannot_be_reused_for_other_steps() {
+    let fixture = Fixture::start();
+    let server = fixture.server().await;
+    let [mut first, mut second] = ["1", "2"].map(|body| saga(&fixture, &[body]));
+    (first["key"], second["key"]) = (json!("k"), json!("k"));
+    assert_eq!(server.outcome(&submit(&server, &first).await).await, "committed");
+    let (status, told) = server.post(SAGAS, &second).await;
+    assert!(status == 400 && told.to_string().contains("other steps"), "{told}");
+    assert_eq!(server.post(SAGAS, &first).await.1["repeated"], true);
+}
