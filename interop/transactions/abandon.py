@@ -30,12 +30,14 @@ def main() -> None:
     calls: queue.Queue[tuple[str, str]] = queue.Queue()
 
     def note(headers: Message, body: str) -> int:
-        calls.put((headers["Quorate-Action"], body))
+        # Release 7b95caa stored bodies without their spaces.
+        calls.put((headers["Quorate-Action"], body.replace(" ", "")))
         return 200
 
     with service(port, note) as url:
         if what == "await":
-            assert {calls.get(timeout=40) for _ in range(2)} == {("confirm", '{"item":7}'), ("cancel", '{"item":7}')}
+            received = [calls.get(timeout=40) for _ in range(2)]
+            assert set(received) == {("confirm", '{"item":7}'), ("cancel", '{"item":7}')}, received
             return
         transactions = [with_step(house, url) for _ in range(1 if what == "step" else 2)]
     stores = []

@@ -16,6 +16,7 @@ from email.message import Message
 
 import psycopg
 import pymysql
+import sqlalchemy
 from harness import Tally
 from quorate import barrier
 from quorate.tx import (
@@ -29,6 +30,8 @@ from quorate.tx import (
     TransactionError,
     UnavailableError,
 )
+from transactions import connections
+from transactions.faults import Admin
 from transactions.service import service
 from transactions.statements import House
 
@@ -91,6 +94,10 @@ def blocks() -> None:
         other_bank, other_shop = connect()
         tx.enlist("bank", other_bank).execute("UPDATE accounts SET balance = 0 WHERE id = 2")
         tx.enlist("shop", other_shop).cursor().execute("UPDATE accounts SET balance = 0 WHERE id = 2")
+    with expect("an isolation level", (-1, 1)), coordinator.transaction() as tx:
+        tx.enlist("bank", bank).execute("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")
+        tally.same("the level", ("serializable",), bank.execute("SHOW transaction_isolation").fetchone())
+        move(tx, bank, shop)
     tally.same("its state", True, coordinator.state(tx.id).startswith("commit"))
     with expect("no server", (0, 0), UnavailableError):
         Coordinator(f"http://127.0.0.1:{PORT}", patience=0.1).transaction().__enter__()
@@ -126,6 +133,9 @@ def steps(url: str, calls: list[str]) -> None:
     while len(calls) < 3 and time.monotonic() < until:
         time.sleep(0.05)
     tally.same("the calls", ['try {"price":99999999999999.99}', 'try "refuse"', "cancel [1.10]"], calls)
+    with expect("two equal steps", (0, 0), ValueError), coordinator.transaction() as tx:
+        for _ in range(2):
+            tx.step(Step("pay", price))
 
 
 def examples(page: str, url: str) -> list[str]:
@@ -145,11 +155,14 @@ def manual(url: str) -> None:
         with urllib.request.urlopen(f"http://{API}{path}", None if body is None else json.dumps(body).encode()) as got:
             return json.load(got)
 
-    transfer, plain = examples("databases.md", url)
-    step, guarded = examples("services.md", url)
+    transfer, orms, withdrawal, plain = examples("databases.md", url)
+    step, saga, guarded = examples("services.md", url)
     tally.same("a transfer has at most 10 lines", True, len(transfer.splitlines()) <= 10)
     with expect("the manual's transfer", (-10, 10)):
-        exec(transfer + step, {})
+        exec(transfer + step + saga + "assert state == 'committed'", {})
+    with expect("the manual's asyncio", (-10, 0)):
+        exec(withdrawal + "import asyncio; asyncio.run(withdraw())", {})
+    manuals_orms(orms)
     for store, change in zip(house.stores(), ((10, 0), (0, 10)), strict=True):
         names = {"post": ask, "get": ask, "run": store.run}
         code = plain.replace('"shop"', repr(store.name))
@@ -166,6 +179,16 @@ def manual(url: str) -> None:
             barriers(reserve)
     for table in (barrier.POSTGRES_TABLE, barrier.MYSQL_TABLE):
         tally.same("the manual has the table", True, table in (DOCS / "services.md").read_text())
+
+
+def manuals_orms(example: str) -> None:
+    databases = connections.Databases(POSTGRES, SOCKET)
+    admins = [Admin(databases, name) for name in ("bank", "shop")]
+    connections.clients(databases)
+    engine = sqlalchemy.create_engine("postgresql+psycopg://", creator=databases.bank)
+    names = {"BankEntry": connections.Entry, "ShopEntry": connections.django_model()}
+    exec("import django.db, sqlalchemy.orm\n" + example, {"engine": engine, "coordinator": coordinator, **names})
+    tally.same("the manual's ORMs", [-10, 10], [admin.balance() for admin in admins])
 
 
 def barriers(call: Callable[[dict[str, str]], object]) -> None:

@@ -1,4 +1,4 @@
-"""Transfers money in an endless loop, and prints each outcome: teller.py NUMBER POSTGRES MARIADB_SOCKET URL..."""
+"""Transfers money endlessly, and prints each outcome: teller.py NUMBER POSTGRES MARIADB_SOCKET SERVICE URL..."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import time
 
 import psycopg
 import pymysql
-from quorate.tx import AlreadyCommittedError, Coordinator, OutcomeUnknownError, TransactionError
+from quorate.tx import AlreadyCommittedError, Call, Coordinator, OutcomeUnknownError, Step, TransactionError
 
 ACCOUNTS = 20
 
@@ -51,15 +51,28 @@ def transfer(coordinator: Coordinator, name: str, key: str | None) -> str:
     return "committed"
 
 
+def submit(coordinator: Coordinator, name: str) -> str:
+    """The teller often does not wait for the saga."""
+    amount, steps = random.randint(1, 20), []
+    for step, change in (("take", -amount), ("give", amount)):
+        call = Call(sys.argv[4], [name, random.randrange(ACCOUNTS), change])
+        steps.append(Step(step, call, cancel=call))
+    try:
+        state = coordinator.saga_state(coordinator.submit(steps), wait=random.choice([0, 2]))
+    except TransactionError:
+        return "unknown"
+    return state if state in ("committed", "aborted") else "unknown"
+
+
 def main() -> None:
     number = int(sys.argv[1])
     random.seed(number)
-    coordinators = [Coordinator(*urls) for urls in (sys.argv[4:], sys.argv[:3:-1])]
+    coordinators = [Coordinator(*urls) for urls in (sys.argv[5:], sys.argv[:4:-1])]
     for count in itertools.count():
-        name = f"{number}-{count}"
+        name = f"{number}-{count}" + ("-saga" if count % 4 == 2 else "")
         key = name if count % 4 == 0 else None
         print(name, "begins", flush=True)
-        outcome = transfer(coordinators[0], name, key)
+        outcome = submit(coordinators[0], name) if name.endswith("saga") else transfer(coordinators[0], name, key)
         # The other server must know the key.
         if key and outcome == "committed" and (again := transfer(coordinators[1], name, key)).startswith("ran"):
             outcome = again

@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import concurrent.futures
 import dataclasses
 import http.client
 import json
 import os
 import ssl
 import threading
+import traceback
 import urllib.parse
 
 
@@ -22,7 +24,7 @@ class Answer:
         return str(self.fields.get(name, ""))
 
     def statements(self, name: str) -> list[str]:
-        value = self.fields[name]
+        value = self.fields.get(name)
         return [str(one) for one in value] if isinstance(value, list) else []
 
     @property
@@ -45,6 +47,14 @@ class Api:
             self._headers["Authorization"] = f"Bearer {token.strip()}"
         self._context = context
         self._connections = _Connections()
+        self._threads: dict[int, concurrent.futures.Executor] = {}
+
+    def threads(self) -> concurrent.futures.Executor:
+        """The threads for asyncio programs. In the loop's small default pool, slow steps would delay commits."""
+        pid = os.getpid()
+        if pid not in self._threads:
+            self._threads[pid] = concurrent.futures.ThreadPoolExecutor(_THREADS_MAX, "quorate")
+        return self._threads[pid]
 
     def ask(self, server: str, path: str, body: str | None, timeout: float) -> Answer:
         """Sends a POST with the body, or a GET if there is none."""
@@ -58,12 +68,14 @@ class Api:
                 if connection.sock is None:
                     connection.connect()
                 connection.sock.settimeout(timeout)
-                target = f"{url.path.rstrip('/')}/v1/transactions{path}"
+                target = f"{url.path.rstrip('/')}/v1/{path}"
                 connection.request("GET" if body is None else "POST", target, body and body.encode(), self._headers)
                 response = connection.getresponse()
                 data = response.read()
             except (OSError, http.client.HTTPException) as error:
                 connection.close()
+                if _is_from_signal_handler(error):
+                    raise
                 # The server closes connections that have been idle for a long time.
                 if idle is None or not isinstance(error, (ConnectionError, ssl.SSLEOFError)):
                     return Answer(0, {"error": f"{server}: {error}"})
@@ -78,6 +90,13 @@ class Api:
         return http.client.HTTPConnection(url.netloc, timeout=timeout)
 
 
+def _is_from_signal_handler(error: Exception) -> bool:
+    """Time limits often raise `TimeoutError`, as sockets do. A handler adds a frame from outside the library."""
+    *_, (frame, _) = traceback.walk_tb(error.__traceback__)
+    module = str(frame.f_globals.get("__name__"))
+    return isinstance(error, TimeoutError) and not module.startswith(("socket", "ssl", "http.", __name__, *_GREEN))
+
+
 def _fields(data: bytes) -> dict[str, object]:
     try:
         fields = json.loads(data)
@@ -87,3 +106,6 @@ def _fields(data: bytes) -> dict[str, object]:
 
 
 _CONNECT_MAX = 3.0
+_THREADS_MAX = 256
+# These libraries replace the socket module.
+_GREEN = ("gevent", "eventlet")

@@ -1,81 +1,57 @@
 """Makes a TCC or saga service safe against repeated calls, a cancel without a try, and a late try.
 
-    with barrier(connection, request.headers) as is_new:
-        if is_new:
-            connection.execute("UPDATE ...")
+    def take():
+        if not connection.execute("UPDATE ... AND balance >= 10").rowcount:
+            return 409
+        return 200
 
-A cancel also inserts the row of its try, so the primary key orders the two even when they run at the same time.
+    status = handle(connection, request.headers, take)
+
+The connection may be anything that `quorate.tx.Transaction.enlist` takes.
 """
 
 from __future__ import annotations
 
 import contextlib
-import re
-from collections.abc import Iterator
-from typing import Protocol
+import sys
+from collections.abc import Callable, Iterator
 
-from quorate import _drivers
-from quorate._drivers import Connection
+from quorate import _barrier
+from quorate._barrier import MYSQL_TABLE, POSTGRES_TABLE, Barrier, Headers, LateTryError
+from quorate._sync import run
 
-__all__ = ["MYSQL_TABLE", "POSTGRES_TABLE", "LateTryError", "barrier", "create_table"]
-
-POSTGRES_TABLE = """CREATE TABLE IF NOT EXISTS quorate_barrier (
-  transaction_id VARCHAR(64), step VARCHAR(64), action VARCHAR(8),
-  created_at TIMESTAMPTZ NOT NULL DEFAULT now(),
-  PRIMARY KEY (transaction_id, step, action))"""
-
-MYSQL_TABLE = """CREATE TABLE IF NOT EXISTS quorate_barrier (
-  transaction_id VARBINARY(64), step VARBINARY(64), action VARBINARY(8),
-  created_at DATETIME NOT NULL DEFAULT CURRENT_TIMESTAMP,
-  PRIMARY KEY (transaction_id, step, action)) ENGINE = InnoDB"""
+__all__ = ["MYSQL_TABLE", "POSTGRES_TABLE", "Headers", "LateTryError", "barrier", "create_table", "handle"]
 
 
-class LateTryError(Exception):
-    """The try has arrived after its cancel. Respond with status 409."""
-
-
-class Headers(Protocol):
-    """The headers of a request, as any web framework provides them."""
-
-    def get(self, name: str, /) -> str | None: ...
-
-
-def create_table(connection: Connection) -> None:
+def create_table(connection: object) -> None:
     """Creates the table `quorate_barrier` if it is missing."""
-    with _drivers.local_transaction(connection):
-        _drivers.run(connection, POSTGRES_TABLE if isinstance(connection, _drivers.Psycopg) else MYSQL_TABLE)
+    run(_barrier.create_table(connection, is_async=False))
+
+
+def handle(connection: object, headers: Headers, work: Callable[[], int | None]) -> int:
+    """Runs `work` in a local transaction unless the call must be skipped, and returns the status to respond with.
+
+    `work` returns an HTTP status, or None for 200. With a 2xx status the transaction commits. Any other status, or an
+    exception, rolls back both the work and the barrier, as if the call had not been made.
+    """
+    return run(Barrier(connection, headers, is_async=False).handle(work))
 
 
 @contextlib.contextmanager
-def barrier(connection: Connection, headers: Headers) -> Iterator[bool]:
-    """Opens a local transaction, and yields whether to do the work in it. Respond with 200 in both cases.
+def barrier(connection: object, headers: Headers) -> Iterator[bool]:
+    """Opens a local transaction, and yields whether to do the work in it. Prefer `handle`.
 
-    An exception rolls back both the work and the barrier, as if the call had not been made.
+    The block cannot see the status that the service returns. It commits unless it raises an exception. If it was to do
+    the work and has written no row, the call counts as refused, and is not recorded.
     """
-    transaction, step, action = (_header(headers, name) for name in ("Transaction", "Step", "Action"))
-    if action not in ("try", "confirm", "cancel"):
-        raise ValueError(f"{action!r} is not a valid action")
-    verb, or_skip = "INSERT IGNORE", ""
-    if isinstance(connection, _drivers.Psycopg):
-        verb, or_skip = "INSERT", "ON CONFLICT DO NOTHING"
-
-    def insert(action: str) -> bool:
-        values = f"(transaction_id, step, action) VALUES ('{transaction}', '{step}', '{action}')"
-        return _drivers.run(connection, f"{verb} INTO quorate_barrier {values} {or_skip}") == 1
-
-    with _drivers.local_transaction(connection):
-        was_never_tried = action == "cancel" and insert("try")
-        is_new = insert(action)
-        if action == "try" and not is_new:
-            where = f"transaction_id = '{transaction}' AND step = '{step}' AND action = 'cancel'"
-            if _drivers.run(connection, f"SELECT 1 FROM quorate_barrier WHERE {where}"):
-                raise LateTryError(f"step {step} of {transaction} was cancelled")
-        yield is_new and not was_never_tried
-
-
-def _header(headers: Headers, name: str) -> str:
-    value = headers.get(f"Quorate-{name}") or headers.get(f"quorate-{name.lower()}") or ""
-    # The value is inserted into SQL, so it must not contain quotes.
-    if not re.fullmatch(r"[A-Za-z0-9._-]{1,64}", value):
-        raise ValueError(f"the header Quorate-{name} is missing or invalid")
-    return value
+    call = Barrier(connection, headers, is_async=False)
+    try:
+        if is_new := run(call.open()):
+            run(call.expect_writes())
+        yield is_new
+        if not call.was_rolled_back:
+            run(call.commit())
+    except getattr(sys.modules.get("psycopg"), "Rollback", ()):
+        pass  # as in psycopg's own blocks
+    finally:
+        run(call.close())

@@ -52,7 +52,7 @@ pub enum Tellers<'a> {
     /// The program at this path, which calls [`run_teller`].
     Rust(&'a Path),
     /// The Python client, which connects through two API servers and PgBouncer. In this mode the
-    /// faults also include PostgreSQL failovers.
+    /// faults also include PostgreSQL failovers, and some transfers are submitted as sagas.
     Python,
 }
 
@@ -254,6 +254,8 @@ impl Bank {
         let list = |text: String| text.lines().map(str::to_owned).collect::<BTreeSet<_>>();
         let here = list(self.postgres.run("SELECT name FROM transfers")?);
         let there = list(self.mariadb.run("USE bank; SELECT name FROM transfers")?);
+        let has_saga = here.iter().any(|name| name.ends_with("saga"));
+        ensure!(has_saga || self.front.is_none(), "no saga has committed");
         let odd: Vec<&String> = here.symmetric_difference(&there).take(5).collect();
         ensure!(odd.is_empty(), "only one database has {odd:?}");
         let sum = "SELECT sum(balance) FROM accounts";

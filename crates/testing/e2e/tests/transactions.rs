@@ -101,6 +101,7 @@ fn clients_work(kind: Software) -> Result<()> {
     let server = setting.serve(ours("tx")?)?;
     setting.run("statements.py", &server, &[])?;
     setting.run("client.py", &server, &[&setting.service.to_string()])?;
+    setting.run("mistakes.py", &server, &[])?;
     let text = lists(&server, true, "bank: fsync = off")?;
     ensure!(text.starts_with("nothing is in doubt\n"), "{text}");
     Ok(())
@@ -116,6 +117,32 @@ fn python_programs_and_the_manuals_examples_work() -> Result<()> {
 #[ignore = "needs databases, MySQL; slow"]
 fn python_programs_work_with_mysql() -> Result<()> {
     clients_work(Software::MySql)
+}
+
+fn generated_programs_work(kind: Software, seeds: u64) -> Result<()> {
+    let setting = Setting::start(kind)?;
+    let server = setting.serve(ours("tx")?)?;
+    let seeds = [number_from("E2E_SEED", 0), seeds].map(|number| number.to_string());
+    setting.run("programs.py", &server, &[&seeds[0], &seeds[1]])?;
+    lists(&server, true, "").map(drop)
+}
+
+#[test]
+#[ignore = "needs databases"]
+fn generated_python_programs_keep_their_balances() -> Result<()> {
+    generated_programs_work(Software::MariaDb, 100)
+}
+
+#[test]
+#[ignore = "needs databases; slow"]
+fn many_generated_python_programs_keep_their_balances() -> Result<()> {
+    generated_programs_work(Software::MariaDb, 1_500)
+}
+
+#[test]
+#[ignore = "needs databases, MySQL; slow"]
+fn generated_python_programs_keep_their_balances_with_mysql() -> Result<()> {
+    generated_programs_work(Software::MySql, 500)
 }
 
 #[test]
@@ -169,15 +196,21 @@ fn tx_commands_report_only_what_they_have_verified() -> Result<()> {
 
 #[test]
 #[ignore = "needs databases, the previous release"]
-fn what_the_previous_release_left_in_doubt_is_recovered() -> Result<()> {
+fn what_the_previous_releases_left_in_doubt_is_recovered() -> Result<()> {
+    ["7b95caa", "19ecdff3"].into_iter().try_for_each(recovers_after)
+}
+
+fn recovers_after(release: &str) -> Result<()> {
     let setting = Setting::start(Software::MariaDb)?;
-    let mut previous = Command::new(cache()?.join("releases/7b95caa/quorate"));
+    let mut previous = Command::new(cache()?.join("releases").join(release).join("quorate"));
     previous.arg("tx");
     let old = setting.serve(previous)?;
     // The program kills the server when one transaction is decided and another is only prepared.
     let (port, pid) = (setting.service.to_string(), old.process.id().to_string());
     setting.run("abandon.py", &old, &[&port, &pid])?;
-    ensure!(setting.shop.run("XA RECOVER")?.lines().count() == 2);
+    // Release 7b95caa could not commit a branch whose connection was open.
+    let prepared = if release == "7b95caa" { 2 } else { 1 };
+    ensure!(setting.shop.run("XA RECOVER")?.lines().count() == prepared);
     let new = setting.serve(ours("tx")?)?;
     setting.run("abandon.py", &new, &[&port, "await"])?;
     lists(&new, true, "")?;

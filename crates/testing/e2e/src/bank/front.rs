@@ -1,9 +1,9 @@
-//! The components between Python tellers and the databases: two API servers, PgBouncer, and a
-//! synchronous standby that is promoted from time to time.
+//! The components between Python tellers and the databases: two API servers, the service of the
+//! sagas, PgBouncer, and a synchronous standby that is promoted from time to time.
 
 use crate::operator::wait_within;
 use crate::servers::ours;
-use crate::signals::signal;
+use crate::signals::{KilledOnDrop, signal};
 use crate::tx_server::{TxServer, python};
 use anyhow::{Result, ensure};
 use base::Rng;
@@ -16,6 +16,9 @@ use test_env::free_port;
 
 pub(super) struct Front {
     servers: [TxServer; 2],
+    ensemble: String,
+    /// The service of the sagas, and its URL.
+    service: (KilledOnDrop, String),
     bouncer: Option<Bouncer>,
     bouncer_port: u16,
     standby: Server,
@@ -30,26 +33,32 @@ impl Front {
             .iter()
             .try_for_each(|one| one.run("SELECT pg_reload_conf()").map(drop))?;
         let bouncer = Some(Bouncer::start(postgres, bouncer_port)?);
+        let (port, mut service) = (free_port(), python("accounts.py")?);
+        service.args([port.to_string(), through(bouncer_port)]).arg(mariadb.socket());
+        let service = (KilledOnDrop(service.spawn()?), format!("http://127.0.0.1:{port}/"));
         // One API server connects through PgBouncer. The other connects directly, and lists the
         // standby as its first host.
         let both = format!("127.0.0.1:{},127.0.0.1:{}", standby.port(), postgres.port());
         let start = |hosts: &str| {
             let branch = mariadb.parameters("bank");
             let databases = format!("bank postgres://postgres@{hosts}/postgres\nbranch {branch}\n");
-            TxServer::start(ours("tx")?, ensemble, &databases, &[])
+            TxServer::start(ours("tx")?, ensemble, &databases, &["--allow", &service.1])
         };
         let servers = [start(&format!("127.0.0.1:{bouncer_port}"))?, start(&both)?];
-        Ok(Front { servers, bouncer, bouncer_port, standby })
+        Ok(Front {
+            servers,
+            ensemble: ensemble.to_owned(),
+            service,
+            bouncer,
+            bouncer_port,
+            standby,
+        })
     }
 
     pub(super) fn teller(&self, number: usize, mariadb: &Server) -> Result<Command> {
         let mut teller = python("teller.py")?;
-        teller.arg(number.to_string());
-        teller.arg(format!(
-            "host=127.0.0.1 port={} user=postgres dbname=postgres",
-            self.bouncer_port
-        ));
-        teller.arg(mariadb.socket()).args([0, 1].map(|at| self.servers[(number + at) % 2].url()));
+        teller.args([number.to_string(), through(self.bouncer_port)]).arg(mariadb.socket());
+        teller.arg(&self.service.1).args([0, 1].map(|at| self.servers[(number + at) % 2].url()));
         Ok(teller)
     }
 
@@ -93,16 +102,23 @@ impl Front {
         Ok(())
     }
 
-    /// Waits until the servers have resolved all transactions.
+    /// Waits until the servers have resolved all transactions, and finished all sagas.
     pub(super) fn recover(&self, time: Duration) -> Result<()> {
         let began = Instant::now();
         loop {
             let (is_clean, text) = self.servers[1].tool(&["list"])?;
-            if is_clean {
+            let list = ["-server", &self.ensemble, "ls", "/quorate/tx/sagas/open"];
+            let sagas = String::from_utf8(ours("shell")?.args(list).output()?.stdout)?;
+            if is_clean && sagas.lines().any(|line| line == "[]") {
                 return Ok(());
             }
-            ensure!(began.elapsed() < time, "in doubt:\n{text}");
+            ensure!(began.elapsed() < time, "in doubt:\n{text}\nsagas: {sagas}");
             sleep(Duration::from_millis(300));
         }
     }
+}
+
+/// The parameters of a connection through PgBouncer.
+fn through(port: u16) -> String {
+    format!("host=127.0.0.1 port={port} user=postgres dbname=postgres")
 }

@@ -1,0 +1,3 @@
+"""Type stubs for the parts of Django that this repository uses. Django has none of its own."""
+
+def setup() -> None: ...

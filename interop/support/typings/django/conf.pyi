@@ -1,0 +1,6 @@
+"""Type stubs for `django.conf`."""
+
+class settings:
+    configured: bool
+    @staticmethod
+    def configure(**options: object) -> None: ...

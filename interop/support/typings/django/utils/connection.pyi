@@ -1,0 +1,4 @@
+"""Type stubs for `django.utils.connection`."""
+
+class ConnectionProxy:
+    alias: str

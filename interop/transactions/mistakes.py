@@ -1,0 +1,218 @@
+"""Mistakes with ORMs, asyncio and the barrier that generated programs do not make: mistakes.py API POSTGRES SOCKET"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import itertools
+import logging
+import sys
+import time
+import types
+import uuid
+import warnings
+from collections.abc import Callable, Coroutine, Generator, Iterator
+
+import django.db
+import psycopg
+import pymysql
+import sqlalchemy
+from harness import Tally
+from quorate import aio, barrier
+from quorate.tx import BranchEndedError, Coordinator, OutcomeUnknownError, TransactionError
+from sqlalchemy import event, orm
+from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
+from transactions import connections
+from transactions.connections import IDS, Entry
+from transactions.faults import Admin
+
+URL, databases = f"http://{sys.argv[1]}", connections.Databases(*sys.argv[2:])
+tally, coordinator = Tally(), Coordinator(URL)
+admins = [Admin(databases, name) for name in ("bank", "shop")]
+BANK = sqlalchemy.create_engine("postgresql+psycopg://", creator=databases.bank)
+SHOP = sqlalchemy.create_engine("mysql+pymysql://", creator=databases.shop)
+
+
+def insert(amount: int, key: int | None = None) -> str:
+    return f"INSERT INTO entries VALUES ({key or next(IDS)}, {amount})"
+
+
+@contextlib.contextmanager
+def expect(what: str, change: list[int], error: type[Exception] | None = None) -> Iterator[None]:
+    """Checks how the block ends, and how it changes the balances."""
+    wanted, raised = [admin.balance() + more for admin, more in zip(admins, change, strict=True)], None
+    try:
+        yield
+    except Exception as caught:
+        raised = caught
+    tally.same(f"{what}: {raised!r}", True, isinstance(raised, error or type(None)))
+    until = time.monotonic() + 10
+    while [admin.balance() for admin in admins] != wanted and time.monotonic() < until:
+        time.sleep(0.05)
+    tally.same(what, wanted, [admin.balance() for admin in admins])
+
+
+@contextlib.contextmanager
+def both() -> Iterator[tuple[orm.Session, orm.Session, Callable[[], None]]]:
+    with orm.Session(BANK) as bank, orm.Session(SHOP) as shop, coordinator.transaction() as tx:
+        yield tx.enlist("bank", bank), tx.enlist("shop", shop), tx.prepare
+
+
+def sessions() -> None:
+    with expect("a hook that fails after the commit", [-3, 0]), orm.Session(BANK) as session:
+        session.add(entry := Entry(id=next(IDS), amount=0))
+        session.commit()
+        event.listen(session, "after_commit", lambda _: 1 / 0, once=True)
+        for _ in range(3):
+            with coordinator.transaction() as tx:
+                tx.enlist("bank", session)
+                entry.amount -= 1
+    for hook, change, error in ("before_flush", [1, -1], None), ("before_commit", [0, 0], TransactionError):
+        with expect(f"a {hook} hook that writes to another session", change, error), both() as (bank, shop, _):
+            event.listen(shop, hook, lambda *_, bank=bank: bank.add(Entry(id=next(IDS), amount=1)), once=True)
+            shop.add(Entry(id=next(IDS), amount=-1))
+    with expect("a change after prepare", [0, 0], TransactionError), both() as (bank, _, prepare):
+        bank.add(entry := Entry(id=next(IDS), amount=0))
+        prepare()
+        entry.amount = 1
+    with expect("a second engine", [0, 0], ValueError), orm.Session(SHOP, binds={Entry: BANK}) as session:
+        session.get(Entry, 1)
+        with coordinator.transaction() as tx:
+            tx.enlist("shop", session).add(Entry(id=next(IDS), amount=1))
+    with (
+        expect("the session's connection after a rollback", [0, 0], BranchEndedError),
+        SHOP.connect() as connection,
+        orm.Session(connection) as session,
+        coordinator.transaction() as tx,
+    ):
+        tx.enlist("shop", session).rollback()
+        connection.exec_driver_sql(insert(1))
+        connection.commit()
+
+
+def django_connections() -> None:
+    shop = django.db.connections["shop"]
+    with expect("Django after prepare", [0, 0], BranchEndedError), coordinator.transaction() as tx:
+        tx.enlist("shop", shop).cursor().execute(insert(1))
+        tx.prepare()
+        shop.cursor().execute(insert(1))
+    with expect("Django connects again", [0, 0], BranchEndedError), coordinator.transaction() as tx:
+        tx.enlist("shop", shop).close()
+        shop.connect()
+        shop.cursor().execute(insert(1))
+
+
+def another_database() -> None:
+    other = psycopg.connect(databases.postgres, dbname="template1", autocommit=True)
+    with expect("another database", [0, 0], psycopg.Error), coordinator.transaction() as tx:
+        tx.enlist("bank", other).execute("CREATE TABLE stray (a INT)")
+    prepared = other.execute("SELECT count(*) FROM pg_prepared_xacts WHERE database = 'template1'")
+    tally.same("no branch is left there", (0,), prepared.fetchone())
+
+
+async def cancellations() -> None:
+    """Cancels a block twice, at each of its suspensions in turn."""
+    engine = create_async_engine(
+        "postgresql+psycopg://", async_creator=lambda: psycopg.AsyncConnection.connect(databases.postgres)
+    )
+    client = aio.Coordinator(URL)
+    for uses_session in False, True:
+        for turns in itertools.count():
+            raw = await psycopg.AsyncConnection.connect(databases.postgres, autocommit=True)
+            async with AsyncSession(engine) as session:
+                key = uuid.uuid4().hex
+                outcome = await cancelled_after(turns, write(client, key, session if uses_session else raw))
+                tally.same(f"autocommit after turn {turns}", True, raw.closed or raw.autocommit)
+            await raw.close()
+            if outcome == "cancelled":
+                # The same key waits for the first transaction to end, and fails if that has committed.
+                with expect(f"a cancellation after turn {turns}", [0, 0]), coordinator.transaction(key=key):
+                    pass
+            if outcome == "returned":
+                break
+    await engine.dispose()
+
+
+async def write(client: aio.Coordinator, key: str, target: AsyncSession | psycopg.AsyncConnection) -> str:
+    try:
+        async with client.transaction(key=key, timeout=3) as tx:
+            await tx.enlist("bank", target)
+            if isinstance(target, AsyncSession):
+                target.add(Entry(id=next(IDS), amount=0))
+            else:
+                await target.execute(insert(0))
+    except OutcomeUnknownError:
+        return "unknown"
+    except (asyncio.CancelledError, psycopg.Error, sqlalchemy.exc.DBAPIError):
+        return "cancelled"
+    return "returned"
+
+
+async def cancelled_after(turns: int, work: Coroutine[object, object, str]) -> str:
+    @types.coroutine
+    def counted() -> Generator[object, None, str]:
+        task, error = asyncio.current_task(), None
+        assert task
+        for turn in itertools.count():
+            try:
+                waited = work.throw(error) if error else work.send(None)
+            except StopIteration as end:
+                return str(end.value)
+            if turn in (turns, turns + 1):
+                task.cancel()
+            try:
+                yield waited
+                error = None
+            except BaseException as thrown:
+                error = thrown
+        raise AssertionError
+
+    async def run() -> str:
+        return await counted()
+
+    return await asyncio.create_task(run())
+
+
+def refusals() -> None:
+    """Each try changes nothing in the end, so its cancel must do nothing."""
+    for connection in databases.bank(), databases.shop():
+        barrier.create_table(connection)
+        taken, cursor = next(IDS), connection.cursor()
+        cursor.execute(insert(0, taken))
+        connection.commit()
+        tries = [["SAVEPOINT s", insert(-1), insert(-1, taken), "ROLLBACK TO SAVEPOINT s"]]
+        if isinstance(connection, pymysql.Connection):
+            tries += [[insert(-1, taken)], [insert(-1, taken).replace("INSERT", "INSERT IGNORE")]]
+        for statements in tries:
+            headers = {"Quorate-Transaction": uuid.uuid4().hex, "Quorate-Step": "s"}
+            with expect(f"the refusal {statements}", [0, 0]):
+                for action, work in ("try", statements), ("cancel", [insert(1)]):
+                    with barrier.barrier(connection, headers | {"Quorate-Action": action}) as is_new:
+                        for statement in work if is_new else []:
+                            with contextlib.suppress(psycopg.IntegrityError, pymysql.IntegrityError):
+                                cursor.execute(statement)
+    shop, headers = databases.shop(), {"Quorate-Transaction": "t", "Quorate-Step": "s", "Quorate-Action": "try"}
+    with expect("a rollback after a commit", [0, 0], BranchEndedError), barrier.barrier(shop, headers):
+        shop.cursor().execute(insert(1))
+        shop.commit()
+        shop.rollback()
+    with expect("autocommit in the barrier", [0, 0], RuntimeError), barrier.barrier(shop, headers):
+        shop.cursor().execute(insert(1))
+        shop.autocommit(True)
+
+
+def main() -> int:
+    logging.disable()
+    warnings.simplefilter("ignore")
+    connections.clients(databases)
+    sessions()
+    django_connections()
+    another_database()
+    asyncio.run(cancellations())
+    refusals()
+    print(f"mistakes: {tally}")
+    return 1 if tally.failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,54 @@
+"""The exceptions of transactions."""
+
+from __future__ import annotations
+
+
+class TransactionError(Exception):
+    """A transaction has failed. The block has had no effect, unless the subclass says otherwise."""
+
+
+class AbortedError(TransactionError):
+    """The transaction was rolled back. The block may be run again."""
+
+
+class BranchEndedError(TransactionError):
+    """The program has ended a connection's transaction itself, so the block has rolled back.
+
+    Later writes on that connection were refused, unless the program began a transaction of its own in SQL or sent them
+    in one string with the `ROLLBACK`. Such writes may have committed.
+    """
+
+
+class UnavailableError(TransactionError):
+    """No server responded before the commit. The block may be run again."""
+
+
+class StepError(TransactionError):
+    """The try of a step has failed. `status` is the service's HTTP status, or None if it did not respond."""
+
+    def __init__(self, step: str, status: int | None, answer: str) -> None:
+        super().__init__(step, status, answer)
+        self.step, self.status, self.answer = step, status, answer
+
+
+class AlreadyCommittedError(TransactionError):
+    """An earlier transaction with the same key has committed, and the block was not run."""
+
+
+class OutcomeUnknownError(TransactionError):
+    """The commit was sent, but no server has reported its outcome. Call `Coordinator.state(id)` later.
+
+    If a signal or a cancellation has interrupted the commit, `__cause__` is its exception.
+    """
+
+    def __init__(self, id: str, why: str) -> None:  # noqa: A002
+        super().__init__(id, why)
+        self.id = id
+
+
+class SubmissionUnknownError(TransactionError):
+    """No server has confirmed a saga, which may be running. Submit it again with `key`."""
+
+    def __init__(self, key: str, why: str) -> None:
+        super().__init__(key, why)
+        self.key = key

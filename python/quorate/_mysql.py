@@ -1,0 +1,154 @@
+"""Transactions on a PyMySQL connection. PyMySQL is not imported.
+
+In a branch, the database itself refuses to commit or roll back, also after a deadlock. A local transaction does not use
+XA, which Galera and most proxies lack. It has a savepoint instead, which any later transaction lacks.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Mapping, Sequence
+from typing import Protocol, runtime_checkable
+
+from quorate._driver import ENDED, Driver
+from quorate._errors import AbortedError, BranchEndedError
+from quorate._mysql_writes import Writes
+
+
+class _Cursor(Protocol):
+    @property
+    def rowcount(self) -> int: ...
+    @property
+    def description(self) -> object: ...
+    def execute(self, query: str, /) -> object: ...
+    def fetchall(self) -> Sequence[Sequence[object] | Mapping[str, object]]: ...
+    def close(self) -> None: ...
+
+
+@runtime_checkable
+class PyMySql(Protocol):
+    def autocommit(self, value: bool, /) -> None: ...
+    def get_autocommit(self) -> bool: ...
+    def cursor(self) -> _Cursor: ...
+    def query(self, sql: str | bytes, /) -> int: ...
+    def rollback(self) -> None: ...
+    def close(self) -> None: ...
+
+
+class MySql(Driver):
+    def __init__(self, connection: PyMySql) -> None:
+        self._connection = connection
+        self._restore = contextlib.ExitStack()
+        self._writes = Writes()
+        self._attempts: int | None = None
+        self._expects_commit = False
+
+    async def is_in_transaction(self) -> bool:
+        # PyMySQL does not update the status after a statement that returns rows.
+        self._run("DO 0")
+        return bool(getattr(self._connection, "server_status", 0) & _IN_TRANSACTION)
+
+    async def begin(self) -> None:
+        # ping() would connect again, and later statements would run outside the transaction.
+        self._replace("connect", _refuse_to_connect)
+        if self.statements:
+            self._run(*self.statements.begin)
+            return
+        # After a deadlock or a rollback, a later write must not commit by itself.
+        self._restore.callback(self._connection.autocommit, self._connection.get_autocommit())
+        self._connection.autocommit(False)
+        self._run("BEGIN", "SAVEPOINT quorate_guard")
+        self._restore.callback(self._run, "SET SESSION TRANSACTION READ WRITE")
+        self._run("SET SESSION TRANSACTION READ ONLY")
+        # Both would commit the work so far. The end of the block commits instead.
+        self._replace("begin", lambda: None)
+        self._replace("commit", lambda: setattr(self, "_expects_commit", True))
+        self._replace("autocommit", _refuse_autocommit)
+        self._replace("rollback", self._note_rollback)
+
+    async def end(self) -> None:
+        try:
+            self._run(*self.statements.prepare if self.statements else ["RELEASE SAVEPOINT quorate_guard", "COMMIT"])
+        except Exception as error:
+            code = next(iter(error.args), None)
+            if code == _NO_SUCH_SAVEPOINT:
+                raise BranchEndedError(ENDED) from error
+            if code in _ROLLED_BACK:
+                raise AbortedError("the database has rolled the branch back, as it does after a deadlock") from error
+            raise
+        self._finish([])
+
+    async def abandon(self) -> None:
+        statements = self.statements.abandon if self.statements else ["DO 0", "ROLLBACK"]
+        # MySQL refuses the first statement after a deadlock, but still needs the others.
+        with contextlib.suppress(Exception):
+            self._run(*statements[:1])
+        self._finish(statements[1:])
+
+    async def execute(self, statement: str) -> int:
+        with contextlib.closing(self._connection.cursor()) as cursor:
+            cursor.execute(statement)
+            # An unbuffered cursor does not know how many rows it will return.
+            return len(cursor.fetchall()) if cursor.description else cursor.rowcount
+
+    async def insert_if_new(self, table_and_values: str) -> bool:
+        return await self.execute(f"INSERT IGNORE INTO {table_and_values}") == 1
+
+    async def watch_writes(self) -> None:
+        self._attempts, query = self._count_attempts(), self._connection.query
+        self._replace("query", lambda sql, *more, **named: self._writes.run(sql, lambda: query(sql, *more, **named)))
+
+    async def may_have_written(self) -> bool:
+        return not self._writes.are_all_void and (self._attempts is None or self._count_attempts() != self._attempts)
+
+    def _count_attempts(self) -> int | None:
+        """The rows that the connection has written, including those that were rejected or rolled back."""
+        with contextlib.closing(self._connection.cursor()) as cursor:
+            cursor.execute(_WRITES)
+            values = [row["Value"] if isinstance(row, Mapping) else row[1] for row in cursor.fetchall()]
+        # Compatible databases and proxies may lack the counters, which would include the barrier's own row.
+        return sum(int(str(value)) for value in values) or None
+
+    def _finish(self, statements: list[str]) -> None:
+        """Leaves the connection as it was before the transaction, or closes it."""
+        is_clean = False
+        try:
+            with contextlib.suppress(Exception):
+                self._run(*statements)
+                self._restore.close()
+                is_clean = True
+        finally:
+            if not is_clean:
+                # Close first, because switching autocommit on would commit.
+                for clean_up in (self._connection.close, self._restore.close):
+                    with contextlib.suppress(Exception):
+                        clean_up()
+
+    def _note_rollback(self) -> None:
+        self._run("ROLLBACK")
+        # The program believes that its earlier work is committed, so the block must fail.
+        self.was_rolled_back = not self._expects_commit
+
+    def _replace(self, method: str, replacement: object) -> None:
+        setattr(self._connection, method, replacement)
+        self._restore.callback(delattr, self._connection, method)
+
+    def _run(self, *statements: str) -> None:
+        for statement in statements:
+            with contextlib.closing(self._connection.cursor()) as cursor:
+                cursor.execute(statement)
+
+
+def _refuse_to_connect() -> None:
+    raise BranchEndedError(ENDED)
+
+
+def _refuse_autocommit(value: bool) -> None:
+    if value:
+        raise RuntimeError("autocommit cannot be switched on inside the barrier")
+
+
+_IN_TRANSACTION = 1
+_NO_SUCH_SAVEPOINT = 1305
+_ROLLED_BACK = (1399, 1402, 1613, 1614)
+_WRITES = "SHOW SESSION STATUS WHERE Variable_name IN ('Handler_write', 'Handler_update', 'Handler_delete')"

@@ -1,0 +1,33 @@
+"""What transactions need from the owner of a connection: an ORM, or the program itself."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+
+
+class Owner:
+    """The owner of a plain connection, which has nothing to do. ORMs override the methods."""
+
+    def __init__(self, target: object) -> None:
+        #: The connection or session that takes part.
+        self.target = target
+
+    async def connection(self) -> object:
+        """The driver's connection."""
+        return self.target
+
+    async def attach(self, abandon: Callable[[], Awaitable[None]]) -> None:
+        """Keeps the ORM from committing or reconnecting. It must call `abandon` before it gives up the connection."""
+
+    def has_changes(self) -> bool:
+        """Whether the ORM has changes that it has not written."""
+        return False
+
+    async def flush(self) -> None:
+        """Writes the pending changes, which may run the program's hooks."""
+
+    async def finish(self) -> None:
+        """Runs the last hooks and refuses further work, or raises an exception if the work cannot commit."""
+
+    async def release(self, has_committed: bool) -> None:
+        """Tells the ORM the outcome, after the driver's transaction has ended."""

@@ -1,0 +1,100 @@
+"""The work of one connection or session in a block, from its beginning to the outcome."""
+
+from __future__ import annotations
+
+import inspect
+import logging
+import sys
+
+from quorate._driver import Driver, Statements
+from quorate._errors import TransactionError
+from quorate._mysql import MySql, PyMySql
+from quorate._owner import Owner
+from quorate._postgres import Postgres, Psycopg
+
+
+class Work:
+    """Call `connect`, `begin`, `finish_all` and `end` in this order, and finally `release`, also after a failure."""
+
+    driver: Driver
+
+    def __init__(self, target: object, is_async: bool) -> None:
+        self.owner = _owner_of(target, is_async)
+        self._is_async = is_async
+        self._is_attached = self._is_open = False
+
+    async def connect(self) -> None:
+        """Rejects a connection whose transactions this package cannot control."""
+        connection = await self.owner.connection()
+        connection = getattr(connection, "driver_connection", connection)
+        if isinstance(connection, Psycopg):
+            self.driver = Postgres(connection)
+        elif isinstance(connection, PyMySql) and not inspect.iscoroutinefunction(connection.rollback):
+            self.driver = MySql(connection)
+        else:
+            raise TypeError(f"expected psycopg 3 or PyMySQL, or a session or Django connection, not {type(connection)}")
+        if self.driver.is_async and not self._is_async:
+            raise TypeError("an asyncio connection needs quorate.aio")
+        if await self.driver.is_in_transaction():
+            raise ValueError("the connection has an open transaction: commit it or roll it back first")
+
+    async def begin(self, statements: Statements | None) -> None:
+        self.driver.statements = statements
+        await self.owner.attach(self.abandon)
+        self._is_attached = self._is_open = True
+        await self.driver.begin()
+
+    async def end(self) -> None:
+        await self.driver.end()
+        self._is_open = False
+
+    async def abandon(self) -> None:
+        if self._is_open:
+            self._is_open = False
+            await self.driver.abandon()
+
+    async def release(self, has_committed: bool) -> None:
+        """Never raises an `Exception`, which would misreport the outcome."""
+        await self.abandon()
+        if self._is_attached:
+            self._is_attached = False
+            try:
+                await self.owner.release(has_committed)
+            except Exception:
+                level = logging.ERROR if has_committed else logging.DEBUG
+                logging.getLogger("quorate").log(level, "the ORM or a hook failed after the outcome", exc_info=True)
+
+
+async def finish_all(works: list[Work]) -> None:
+    """Makes the ORMs write their changes. The hooks of one ORM may change the objects of another."""
+    for _ in range(_FLUSHES_MAX):
+        for work in (changed := [work for work in works if work.owner.has_changes()]):
+            await work.owner.flush()
+        if not changed:
+            break
+    for work in works:
+        await work.owner.finish()
+    refuse_late_changes(works)
+
+
+def refuse_late_changes(works: list[Work]) -> None:
+    if any(work.owner.has_changes() for work in works):
+        raise TransactionError("an object has changed after the last flush of its session")
+
+
+def _owner_of(target: object, is_async: bool) -> Owner:
+    """The ORMs are optional, and a program that uses one has imported it."""
+    owner = None
+    if "django.db" in sys.modules:
+        from quorate import _django  # noqa: PLC0415
+
+        owner = _django.owner_of(target)
+    if owner is None and "sqlalchemy.orm" in sys.modules:
+        from quorate import _sqlalchemy  # noqa: PLC0415
+
+        owner = _sqlalchemy.owner_of(target, is_async)
+    return owner or Owner(target)
+
+
+# As in SQLAlchemy's own commit.
+_FLUSHES_MAX = 100

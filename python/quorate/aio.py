@@ -1,0 +1,80 @@
+"""`quorate.tx` and `quorate.barrier` for asyncio, with psycopg's `AsyncConnection` and SQLAlchemy's `AsyncSession`.
+
+    async with coordinator.transaction() as tx:
+        await tx.enlist("bank", bank)
+        await bank.execute("UPDATE ...")
+
+Those modules document the methods, and define the steps and the exceptions.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import ssl
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
+from typing import TypeVar
+
+from quorate import _barrier
+from quorate._barrier import Headers
+from quorate._client import Client, OpenTransaction
+from quorate._steps import Step
+
+__all__ = ["Coordinator", "Transaction", "create_table", "handle"]
+
+_C = TypeVar("_C")
+
+
+class Coordinator:
+    """See `quorate.tx.Coordinator`."""
+
+    def __init__(
+        self, *servers: str, token: str | None = None, tls: ssl.SSLContext | None = None, patience: float = 60.0
+    ) -> None:
+        self._client = Client(servers, token, tls, patience, is_async=True)
+
+    @contextlib.asynccontextmanager
+    async def transaction(self, *, timeout: float = 30.0, key: str | None = None) -> AsyncIterator[Transaction]:
+        transaction = await self._client.begin(timeout, key)
+        try:
+            yield Transaction(transaction)
+            await transaction.prepare()
+        except BaseException:
+            await transaction.abort()
+            raise
+        await transaction.commit()
+
+    async def state(self, transaction: str) -> str:
+        return await self._client.state(transaction)
+
+    async def submit(self, steps: Iterable[Step], *, key: str | None = None, timeout: float | None = None) -> str:
+        return await self._client.submit(steps, key, timeout)
+
+    async def saga_state(self, saga: str, *, wait: float = 0.0) -> str:
+        return await self._client.saga_state(saga, wait)
+
+
+class Transaction:
+    """See `quorate.tx.Transaction`."""
+
+    def __init__(self, transaction: OpenTransaction) -> None:
+        self._transaction, self.id = transaction, transaction.id
+
+    async def enlist(self, database: str, connection: _C) -> _C:
+        await self._transaction.enlist(database, connection)
+        return connection
+
+    async def step(self, step: Step) -> str:
+        return await self._transaction.step(step)
+
+    async def prepare(self) -> None:
+        await self._transaction.prepare()
+
+
+async def create_table(connection: object) -> None:
+    """See `quorate.barrier.create_table`."""
+    await _barrier.create_table(connection, is_async=True)
+
+
+async def handle(connection: object, headers: Headers, work: Callable[[], Awaitable[int | None]]) -> int:
+    """See `quorate.barrier.handle`."""
+    return await _barrier.Barrier(connection, headers, is_async=True).handle(work)
