@@ -151,14 +151,7 @@ impl Drive {
         let answer = match answer {
             Answer::Committed => Ok(Committed::Everywhere),
             Answer::Committing => Ok(Committed::BeingFinished),
-            Answer::Aborted(why) => Err(match self.reason(why) {
-                Abort::Database { database, failure: Failure::Refused(text) }
-                    if text == ENDED_EARLY =>
-                {
-                    Error::BranchEnded { database }
-                }
-                reason => Error::Aborted(reason),
-            }),
+            Answer::Aborted(why) => Err(error_for(self.reason(why))),
             Answer::Unknown => Err(Error::Unknown { id: show_id(self.under_way.id) }),
         };
         let figures = &self.under_way.shared.figures;
@@ -195,4 +188,13 @@ async fn until(deadline: Option<Instant>) {
         Some(deadline) => tokio::time::sleep_until(deadline).await,
         None => std::future::pending().await,
     }
+}
+
+fn error_for(reason: Abort) -> Error {
+    if let Abort::Database { database, failure: Failure::Refused(text) } = &reason
+        && text == ENDED_EARLY
+    {
+        return Error::BranchEnded { database: database.clone() };
+    }
+    Error::Aborted(reason)
 }
