@@ -75,6 +75,13 @@ impl Client {
         Client { handle: Handle { request_timeout: Some(timeout), ..self.handle.clone() } }
     }
 
+    /// From now on, gives this ACL to each znode that would be created open to all clients. That
+    /// holds for all handles of the session, and for its recipes.
+    pub fn set_default_acl(&self, acl: Vec<Acl>) {
+        // If the task has ended, the session creates nothing more.
+        let _ = self.handle.commands.send(Command::DefaultAcl(acl));
+    }
+
     /// The current state of the session.
     #[must_use]
     pub fn status(&self) -> Status {

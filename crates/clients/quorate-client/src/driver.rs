@@ -285,6 +285,7 @@ impl Driver {
                     self.listeners.remove(&id); // the recipe had already ended
                 }
             }
+            Command::DefaultAcl(acl) => self.session.set_default_acl(acl),
             Command::Close => self.give(Input::CloseRequested),
         }
     }

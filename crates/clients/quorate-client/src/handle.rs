@@ -33,6 +33,8 @@ pub(crate) enum Command {
     Begin { id: RecipeId, recipe: Box<dyn Recipe>, listener: Listener },
     /// Ask the recipe to clean up and end.
     Stop(RecipeId),
+    /// Give new znodes this ACL instead of the open one.
+    DefaultAcl(Vec<crate::Acl>),
     /// End the session.
     Close,
 }

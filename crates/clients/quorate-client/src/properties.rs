@@ -39,6 +39,12 @@ pub struct Properties {
 }
 
 impl Properties {
+    /// Whether the properties configure a SASL login.
+    #[must_use]
+    pub fn has_login(&self) -> bool {
+        self.login.is_some()
+    }
+
     /// Reads a file.
     ///
     /// # Errors

@@ -43,6 +43,7 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("quorate-group", "base keyring totem datagrams"),
     ("client-core", "base jute wire sasl"),
     ("quorate-client", "base java-config wire sasl kerberos tls client-core"),
+    ("znode-acls", "quorate-client"),
     ("console", "base wire tls four-letter-words web client-core quorate-client"),
     ("quorate-test", "config server quorate-client"),
     ("swim", "base trace"),
@@ -53,9 +54,9 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("probes", "base tls registry health"),
     ("agent-core", "base swim registry health consul"),
     ("agent", "base keyring tls web quorate-client console swim registry health consul \
-        dns probes agent-core sockets"),
+        dns probes agent-core sockets znode-acls"),
     ("atomic-commit", "base"),
-    ("quorate-tx", "base tls quorate-client atomic-commit"),
+    ("quorate-tx", "base tls quorate-client znode-acls atomic-commit"),
     ("counts", "base jute wire broadcast raft totem zab tree keeper storage node"),
     ("sim-kit", "base trace broadcast replication"),
     ("test-env", ""),
@@ -72,7 +73,7 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("lab", "base trace wire broadcast swim registry client-core atomic-commit sim-kit \
         protocol-sim sim"),
     ("commands", "base jute wire broadcast paxos four-letter-words tree storage node web \
-        quorate-group quorate-client probes quorate-tx"),
+        quorate-group quorate-client znode-acls probes quorate-tx"),
     ("quorate", "allocator base metrics wire trace tls config four-letter-words storage server \
         web console quorate-client quorate-test agent sim bench lab commands sockets"),
 ];

@@ -11,7 +11,7 @@ use crate::{Domain, Error, Resource, Transaction, parse_id};
 use atomic_commit::Outcome;
 use atomic_commit::sweep::Id;
 use base::{Boxed, boxed};
-use quorate_client::{Builder, Client};
+use quorate_client::{Acl, Builder, Client};
 use sorted::SortedMap;
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -47,6 +47,7 @@ pub struct Setup {
     databases: Vec<Arc<dyn Database>>,
     sweep_every: Option<Duration>,
     retention: Retention,
+    protection: Option<Vec<Acl>>,
 }
 
 /// A coordinator's session, for a [`Resource`] that stores its branches in the ensemble. For a
@@ -115,7 +116,8 @@ impl Coordinator {
         let label = format!("process {}", std::process::id());
         let (sweep_every, retention) =
             (Some(SWEEP_EVERY), Retention { time: KEEP, is_complete: false });
-        Setup { builder, root, label, databases: Vec::new(), sweep_every, retention }
+        let (databases, protection) = (Vec::new(), None);
+        Setup { builder, root, label, databases, sweep_every, retention, protection }
     }
 
     /// Begins a transaction that must be prepared within `time`, or else it is rolled back. A
@@ -257,6 +259,14 @@ impl Setup {
         self
     }
 
+    /// Gives all znodes of transactions this ACL, including existing ones. An empty ACL stands for
+    /// this process's logins, and is applied once all connected processes share one of them. Without
+    /// this call, a process only keeps up a protection that another one has begun.
+    pub fn protect_znodes(mut self, acl: Vec<Acl>) -> Setup {
+        self.protection = Some(acl);
+        self
+    }
+
     /// Opens a session, and replaces it whenever it is lost. Must be called within a tokio runtime.
     ///
     /// # Errors
@@ -267,7 +277,15 @@ impl Setup {
 
     fn open(self) -> Boxed<'static, Result<Coordinator, Error>> {
         boxed(async move {
-            let ledger = Ledger::open(self.builder, &self.root, &self.label, self.retention);
+            let subtree = znode_acls::Subtree {
+                members: format!("{}/live", self.root),
+                process_name: |_, label| String::from_utf8_lossy(label).into_owned(),
+                root: self.root,
+                children: &[],
+                may_protect: self.protection.is_some(),
+                acl: self.protection.unwrap_or_default(),
+            };
+            let ledger = Ledger::open(self.builder, subtree, &self.label, self.retention);
             ledger.seat_within(START_MAX).await?;
             let databases = self.databases.into_iter().map(|one| (one.name().to_owned(), one));
             let shared = Arc::new(Shared {

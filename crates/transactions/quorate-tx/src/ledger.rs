@@ -46,16 +46,16 @@ impl Ledger {
     /// the ledger is dropped. `label` identifies the process to operators.
     pub(crate) fn open(
         builder: Builder,
-        root: &str,
+        subtree: znode_acls::Subtree,
         label: &str,
         retention: Retention,
     ) -> Arc<Ledger> {
         let (seats, seat) = watch::channel(Err(None));
         let (writing, written) = mpsc::unbounded_channel();
-        let (root, mine) = (root.to_owned(), Mutex::default());
+        let (root, mine) = (subtree.root.clone(), Mutex::default());
         let ledger =
             Arc::new(Ledger { root, label: label.to_owned(), retention, seat, mine, writing });
-        tokio::spawn(boxed(seat::keep(Arc::downgrade(&ledger), builder, label.to_owned(), seats)));
+        tokio::spawn(boxed(seat::keep(Arc::downgrade(&ledger), builder, subtree, seats)));
         tokio::spawn(boxed(writer::run(Arc::downgrade(&ledger), written)));
         ledger
     }

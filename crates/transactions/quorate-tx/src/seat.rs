@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
+use znode_acls::Subtree;
 
 /// A registration in the ensemble, which grants the right to record commits while its session is
 /// alive.
@@ -59,12 +60,13 @@ impl Seat {
         }
     }
 
-    async fn take(ledger: &Ledger, builder: &Builder, label: &str) -> Result<Seat, Error> {
+    async fn take(ledger: &Ledger, builder: &Builder, subtree: &Subtree) -> Result<Seat, Error> {
         let client = builder.clone().connect().await?;
-        let root = &ledger.root;
+        let (root, label) = (&ledger.root, &ledger.label);
         client.create_all(root.rsplit_once('/').map_or("", |(parent, _)| parent)).await?;
         let no_entropy = |error: getrandom::Error| Refusal::NoEntropy(error.to_string());
         make(&client, root, &Domain::draw().map_err(no_entropy)?.to_string()).await?;
+        subtree.join(&client).await?;
         for parent in ["live", "log", "outcomes", "reports", "fence"] {
             make(&client, &format!("{root}/{parent}"), "").await?;
         }
@@ -93,12 +95,12 @@ impl Seat {
 pub(crate) async fn keep(
     ledger: Weak<Ledger>,
     builder: Builder,
-    label: String,
+    subtree: Subtree,
     seats: watch::Sender<Taken>,
 ) {
     let mut pause = PAUSE.0;
     while let Some(this) = ledger.upgrade() {
-        let taken = Seat::take(&this, &builder, &label).await.map(Arc::new);
+        let taken = Seat::take(&this, &builder, &subtree).await.map(Arc::new);
         drop(this);
         match taken {
             Ok(seat) => {
@@ -106,6 +108,7 @@ pub(crate) async fn keep(
                 let _ = seats.send_replace(Ok(Arc::clone(&seat)));
                 tokio::select! {
                     () = seat.lost() => {}
+                    () = subtree.maintain(&seat.client) => {}
                     () = seats.closed() => return,
                 }
                 tracing::warn!(epoch = seat.epoch, "the registration in the ensemble is lost");

@@ -20,6 +20,34 @@ async fn ended(coordinator: &Coordinator, commits: bool) -> Id {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_server_that_logs_in_protects_old_and_new_outcomes() {
+    let ensemble = Server::start().unwrap();
+    let builder = Client::builder(ensemble.address()).auth("digest", "tx:secret");
+    let with_login = || Coordinator::with(builder.clone()).sweep_every(None).record_every_outcome();
+    let program = with_login().start().await.unwrap();
+    ended(&program, true).await;
+    let (insider, outsider) = (
+        builder.clone().connect().await.unwrap(),
+        Client::connect(ensemble.address()).await.unwrap(),
+    );
+    let is_closed = async || {
+        let (mut paths, mut is_closed) = (vec!["/quorate/tx".to_owned()], true);
+        while let Some(path) = paths.pop() {
+            is_closed &= outsider.get(&path).await.is_err();
+            let names = insider.children(&path).await.unwrap_or_default();
+            paths.extend(names.iter().map(|name| format!("{path}/{name}")));
+        }
+        is_closed
+    };
+    assert!(!is_closed().await, "a program does not begin the protection");
+    let _server = with_login().protect_znodes(Vec::new()).start().await.unwrap();
+    soon("the protection", is_closed).await;
+    ended(&program, true).await;
+    ended(&with_login().start().await.unwrap(), true).await;
+    assert!(is_closed().await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn outcomes_outlive_their_process() {
     let ensemble = Server::start().unwrap();
     let (first, second) = (

@@ -18,7 +18,7 @@ pub struct RecipeId(pub u32);
 /// where the ids of recipe requests start.
 #[derive(Debug)]
 pub struct Recipes {
-    session: Session,
+    pub(crate) session: Session,
     running: SortedMap<RecipeId, Running>,
     /// Whether the session may have expired, as last reported to all recipes.
     is_doubtful: bool,

@@ -343,6 +343,8 @@ pub struct Session {
     /// The SASL exchange for the next connection.
     login: Option<Exchange>,
     watches: Watches,
+    /// The ACL that new znodes get instead of the open one.
+    default_acl: Option<Vec<wire::Acl>>,
 }
 
 impl Session {
@@ -373,6 +375,7 @@ impl Session {
             auths: Vec::new(),
             auths_in_flight: VecDeque::new(),
             login: None,
+            default_acl: None,
             watches: Watches::default(),
             config,
         }

@@ -14,7 +14,7 @@ use super::watching::Removal;
 use super::{Ctx, Output, Phase, Session, Timer};
 use crate::reply::{Expect, Reply};
 use crate::watches::{Kind, Registration};
-use crate::{Error, Recipes, Request};
+use crate::{Error, Op, Recipes, Request};
 use base::Time;
 use bytes::Bytes;
 use std::collections::VecDeque;
@@ -83,10 +83,11 @@ impl Session {
         &mut self,
         now: Time,
         ctx: Ctx,
-        request: Request,
+        mut request: Request,
         deadline: Option<Time>,
         out: &mut Vec<Output>,
     ) {
+        self.default_acl.as_deref().inspect(|acl| replace_open_acls(&mut request, acl));
         assert!(!self.places.contains_key(&ctx), "a request's name is unique");
         match self.admit(ctx, request, deadline) {
             Ok(Some(pending)) => {
@@ -389,5 +390,29 @@ impl Session {
         self.places.remove(&ctx);
         self.forget_deadline(ctx, deadline);
         out.push(Output::Completed { ctx, outcome: Err(error) });
+    }
+}
+
+impl Recipes {
+    /// From now on, gives this ACL to each znode that a request or a recipe would create open to all.
+    pub fn set_default_acl(&mut self, acl: Vec<wire::Acl>) {
+        self.session.default_acl = Some(acl);
+    }
+}
+
+fn replace_open_acls(request: &mut Request, default: &[wire::Acl]) {
+    let ops = if let Request::Write(op) = request {
+        std::slice::from_mut(op)
+    } else if let Request::Multi(ops) = request {
+        ops
+    } else {
+        return;
+    };
+    for op in ops {
+        if let Op::Create { acl, .. } = op
+            && *acl == wire::Acl::open()
+        {
+            *acl = default.to_vec();
+        }
     }
 }

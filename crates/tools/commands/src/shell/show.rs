@@ -66,16 +66,7 @@ pub(crate) fn list(mut names: Vec<String>) -> String {
 /// # Errors
 /// A description of the invalid entry.
 pub(crate) fn parse_acl(text: &str) -> Result<Vec<Acl>, String> {
-    text.split(',')
-        .map(|entry| {
-            let bad = || format!("{entry} does not have the form scheme:id:perm");
-            let (scheme, rest) = entry.split_once(':').ok_or_else(bad)?;
-            let (id, letters) = rest.rsplit_once(':').ok_or_else(bad)?;
-            let bits = perms::from_letters(letters);
-            let bits = bits.map_err(|letter| format!("Unknown perm type: {letter}"))?;
-            Ok(Acl { perms: bits, id: quorate_client::Id::new(scheme, id) })
-        })
-        .collect()
+    text.split(',').map(znode_acls::parse_entry).collect()
 }
 
 /// Formats data as a hex dump, with offsets, hexadecimal bytes and text.

@@ -35,6 +35,10 @@ pub(crate) struct Serve {
     /// Let HTTP clients, such as the console, do what `quorate tx resolve` does
     #[arg(long)]
     allow_resolve: bool,
+    /// ACL entry for the znodes of transactions, such as sasl:tx:cdrwa; may be repeated [default:
+    /// this server's logins]
+    #[arg(long, value_name = "SCHEME:ID:PERMS", value_parser = znode_acls::parse_entry)]
+    znode_acl: Vec<quorate_client::Acl>,
 }
 
 impl Serve {
@@ -58,6 +62,16 @@ impl Serve {
         }
         let (setup, databases) = self.place.setup(&url)?;
         let setup = setup.sweep_every(Some(SWEEP_EVERY)).keep_outcomes(keep).record_every_outcome();
+        let setup = setup.protect_znodes(self.znode_acl.clone());
+        let login = &self.place.access;
+        let has_login = login.properties()?.is_some_and(|it| it.has_login());
+        let is_open = self.znode_acl.is_empty() && !has_login && login.identities()?.is_empty();
+        if is_open && access.tokens.is_some() {
+            eprintln!(
+                "quorate: the API needs a token, but any client of the ensemble can read and change \
+                 the transactions: log in with --auth-file or --client-configuration"
+            );
+        }
         let coordinator = setup.start().await.with_context(|| self.place.server.clone())?;
         let calls = Calls::new(coordinator.session(), policy);
         let service = Service::new(coordinator.clone(), databases.0, calls, limits);

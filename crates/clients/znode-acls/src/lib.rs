@@ -1,0 +1,114 @@
+//! Protects a subtree that several processes share.
+//!
+//! ```text
+//! ROOT/acl            exists while the subtree is protected, and holds the ACL for new znodes
+//! ROOT/login-SESSION  ephemeral, with the ACL of a session's own identities
+//! ROOT/awaited        the names of processes that the next ACL might lock out, one per line
+//! ROOT/protector      the election of the process that changes ACLs
+//! ```
+//!
+//! ZooKeeper's ACLs are not inherited. So every process gives its new znodes the ACL in `ROOT/acl`,
+//! and one process rewrites the existing ones.
+//!
+//! Invariant: unless the operator names an ACL, a subtree gets an ACL only if every connected process
+//! has shown that this ACL admits it, and so has every process that failed to within the last day.
+//! A process of an earlier release shows nothing, so a rolling upgrade ends before the protection
+//! begins.
+
+mod awaited;
+mod protector;
+mod setting;
+#[cfg(test)]
+mod tests;
+
+pub use setting::parse_entry;
+
+use quorate_client::{Acl, Client, Error, ErrorCode, Id, Mode, if_there, perms};
+use setting::Setting;
+use std::convert::Infallible;
+use std::time::Duration;
+
+/// A subtree, as one process sees it.
+#[derive(Clone, Debug)]
+pub struct Subtree {
+    /// The root, which must exist.
+    pub root: String,
+    /// The znode below which every connected process has an ephemeral znode.
+    pub members: String,
+    /// Derives a name that survives restarts from the name and the data of such a znode.
+    pub process_name: fn(&str, &[u8]) -> String,
+    /// The children of the root that belong to the subtree. Empty if all do. The root itself is
+    /// protected only if it has no others.
+    pub children: &'static [&'static str],
+    /// Whether this process may begin the protection. A tool must not, because it may have another
+    /// login than the servers.
+    pub may_protect: bool,
+    /// The ACL that the operator wants. Empty for the one that admits this process's logins.
+    pub acl: Vec<Acl>,
+}
+
+impl Subtree {
+    /// Prepares a new session. Call it before the session creates any znode in the subtree.
+    ///
+    /// # Errors
+    /// If a request fails, such as with [`Error::NoAuth`] for a process that is not admitted.
+    pub async fn join(&self, client: &Client) -> Result<(), Error> {
+        self.adopt(client).await?;
+        let own = vec![Acl { perms: perms::ALL, id: Id::new("auth", "") }];
+        let path = self.login(client.identity().session_id);
+        match client.create(&path, "").acl(own).mode(Mode::Ephemeral).await {
+            // A session without a login cannot use the scheme `auth`.
+            Ok(_) | Err(Error::NodeExists | Error::Refused(ErrorCode::InvalidAcl)) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Follows changes of the subtree's ACL, and takes part in making them, until the session ends.
+    pub async fn maintain(&self, client: &Client) {
+        while !client.status().state.is_final() {
+            let Err(error) = tokio::select! {
+                ended = self.follow(client) => ended,
+                ended = protector::run(self, client) => ended,
+            };
+            tracing::debug!(%error, root = self.root, "cannot maintain the ACLs of the znodes");
+            tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    async fn follow(&self, client: &Client) -> Result<Infallible, Error> {
+        loop {
+            let (_, mut change) = client.exists_watched(&self.setting()).await?;
+            self.adopt(client).await?;
+            change.next().await;
+        }
+    }
+
+    async fn adopt(&self, client: &Client) -> Result<(), Error> {
+        let acl = self.read_setting(client).await?.map_or_else(Acl::open, |setting| setting.acl);
+        client.set_default_acl(acl);
+        Ok(())
+    }
+
+    async fn read_setting(&self, client: &Client) -> Result<Option<Setting>, Error> {
+        let (synced, found) = (client.sync(&self.root), client.get(&self.setting()));
+        synced.await?;
+        Ok(if_there(found.await)?.and_then(|(data, _)| Setting::decode(&data)))
+    }
+
+    fn setting(&self) -> String {
+        format!("{}/acl", self.root)
+    }
+
+    fn login(&self, session: i64) -> String {
+        format!("{}/login-{session:x}", self.root)
+    }
+
+    fn owns(&self, child: &str) -> bool {
+        self.children.is_empty()
+            || self.children.contains(&child)
+            || ["acl", "awaited", "protector"].contains(&child)
+            || child.starts_with("login-")
+    }
+}
+
+const PAUSE: Duration = Duration::from_secs(1);
