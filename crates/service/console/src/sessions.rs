@@ -1,7 +1,7 @@
 //! Shows sessions with their ephemeral znodes and watches.
 //!
 //! Four-letter words ignore ACLs, so they can report paths that the user may not see. The console
-//! therefore shows such a path only after the user's own session has read the path's parent.
+//! therefore shows such a path only if the user's own session may list all of the path's ancestors.
 
 mod census;
 mod locks;
@@ -15,7 +15,7 @@ use crate::api::sessions::{Filter, OfSession, Session, SessionDetail, Sessions, 
 use crate::failure::{Result, at, invalid};
 use crate::servers::Answer;
 use four_letter_words::{SessionWatch, Word};
-use quorate_client::Error;
+use quorate_client::{Acl, Error, perms};
 use sorted::{SortedSet, StableSort};
 
 pub(crate) async fn list(user: &User<'_>, Filter { text, offset }: Filter) -> Result<Sessions> {
@@ -98,17 +98,37 @@ async fn watches(
     Ok(Vec::new())
 }
 
+/// The parents of these paths that the user can reach by listing znodes from the root down. ACLs are
+/// not inherited, so the path of an open znode would otherwise reveal the names in a closed one.
 pub(crate) async fn readable_parents(user: &User<'_>, paths: &[&str]) -> Result<SortedSet<String>> {
-    let paths = paths.iter().filter_map(|path| inside(user, path));
-    let parents: SortedSet<String> = paths.map(|path| parent(&path).to_owned()).collect();
+    let mut ancestors = SortedSet::new();
+    for path in paths.iter().filter_map(|path| inside(user, path)) {
+        let mut ancestor = parent(&path);
+        while ancestors.insert(ancestor.to_owned()) {
+            ancestor = parent(ancestor);
+        }
+    }
     let (client, mut readable) = (user.client().await?, SortedSet::new());
-    // Unlike `exists`, `getACL` checks the ACL in every version of ZooKeeper.
-    for (call, parent) in Vec::from_iter(parents.into_iter().map(|it| (client.acl(&it), it))) {
-        match call.await {
-            Err(Error::NoAuth | Error::NoNode | Error::InvalidPath(_)) => {}
-            result => {
-                result.map_err(at(&parent))?;
-                readable.insert(parent);
+    // A parent sorts before its children.
+    for paths in Vec::from_iter(ancestors).chunks(PATHS_MAX) {
+        // Unlike `exists`, `getACL` checks the ACL in every version of ZooKeeper.
+        for (call, path) in Vec::from_iter(paths.iter().map(|it| (client.acl(it), it))) {
+            // It also admits an administrator who may not read.
+            let is_admin_only = |it: &Acl| it.perms & (perms::READ | perms::ADMIN) == perms::ADMIN;
+            let listed = match call.await {
+                Ok((acl, _)) if acl.iter().any(is_admin_only) => {
+                    client.children(path).await.map(drop)
+                }
+                result => result.map(drop),
+            };
+            match listed {
+                Err(Error::NoAuth | Error::NoNode | Error::InvalidPath(_)) => {}
+                result => {
+                    result.map_err(at(path))?;
+                    if path == "/" || readable.contains(parent(path)) {
+                        readable.insert(path.clone());
+                    }
+                }
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Recognizes locks and elections by the names of their ephemeral sequential znodes.
 
 use super::census::{Cache, Census};
-use super::{ROWS, inside, parent};
+use super::{ROWS, inside, parent, readable_parents};
 use crate::access::User;
 use crate::api::sessions::{Contender, Filter, Lock, LockKind, Locks};
 use crate::api::tree::AtPath;
@@ -19,7 +19,9 @@ pub(crate) async fn locks(user: &User<'_>, Filter { text, offset }: Filter) -> R
         let name = path.rsplit('/').next().unwrap_or_default();
         queues.entry(parent(path)).or_default().push(name.to_owned());
     }
+    let readable = readable_parents(user, &Vec::from_iter(queues.keys().copied())).await?;
     let queues = queues.into_iter().filter_map(|(path, names)| Some((inside(user, path)?, names)));
+    let queues = queues.filter(|(path, _)| readable.contains(parent(path)));
     let mut queues: Vec<_> =
         queues.filter(|(path, _)| path.to_lowercase().contains(&text)).collect();
     queues.stable_sort_by_key(|(_, names)| std::cmp::Reverse(names.len()));

@@ -74,6 +74,11 @@ fn a_user_sees_only_what_the_acls_allow_and_changes_are_logged() {
     assert_eq!(column(contenders, "isHolder"), json!([true, false]));
     assert_eq!(column(contenders, "label"), json!(["c", "d"]));
 
+    // An open znode below a closed one.
+    console.run(client.create("/own/open", ""));
+    console.run(client.create("/own/open/lock-", "").mode(Mode::EphemeralSequential));
+    console.until("locks", all.clone(), |it| it["total"] == 2);
+
     console.credentials = json!({});
     for call in ["node", "lock", "export", "count"] {
         assert_eq!(console.failure(call, json!({ "path": "/own" })), "denied", "{call}");
