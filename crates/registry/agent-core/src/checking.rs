@@ -3,6 +3,8 @@
 use crate::machine::{AgentCore, Output, Pending};
 use crate::saving::{Local, Versions};
 use base::{Machine, Rng, Time};
+use consul::Request;
+use consul::acl::{Access, Resource};
 use health::{Accepted, Checks, Definition, Finding, Input, Kind, Origin, Refused, RunId, Subject};
 use registry::model::{Key, Status, Value, is_maintenance};
 use registry::{Found, Registry, Topic};
@@ -62,6 +64,11 @@ impl Checking {
         self.checks.deadline()
     }
 
+    /// Records that the tokens behind alias checks may now see more or less.
+    pub(crate) fn rights_have_changed(&mut self) {
+        self.is_stale |= !self.aliases.is_empty();
+    }
+
     /// Records that these topics have changed in the registry.
     pub(crate) fn notice(&mut self, topics: &[Topic]) {
         let is_node = |topic: &Topic| matches!(topic, Topic::Node(_));
@@ -75,6 +82,45 @@ impl AgentCore {
         let mut pending = Pending::new(now, out);
         self.check(Input::Ended { run, finding }, &mut pending);
         self.settle(pending);
+    }
+
+    /// Remembers whose rights apply to a check that is about to start.
+    pub(crate) fn note_caller(&mut self, check: &Definition, request: &Request<'_>) {
+        let is_limited = !request.is_operators && check.kind.subject().is_some();
+        let (new, callers) = (
+            is_limited.then(|| self.site.acl.id(request.secret())),
+            &mut self.checking.local.callers,
+        );
+        let old = match new {
+            Some(token) => callers.insert(check.id.clone(), token),
+            None => callers.remove(&check.id),
+        };
+        let change = u64::from(old != new);
+        self.checking.versions.local += change;
+        self.checking.versions.checks += change;
+    }
+
+    /// Whether the client that has defined an alias check may not read its target. The check then
+    /// reveals nothing, not even whether the target exists.
+    fn is_target_hidden(&self, check: &str) -> bool {
+        let Some(token) = self.checking.local.callers.get(check) else { return false };
+        let Some(Subject { node, service }) =
+            self.checking.checks.definition(check).and_then(|it| it.kind.subject())
+        else {
+            return false;
+        };
+        let (rules, node) = (self.site.acl.rules_of(token), node.unwrap_or_default());
+        let is_local = node.is_empty() || node == self.site.name;
+        let node = if is_local { self.site.name.clone() } else { node };
+        let name =
+            service.map(|id| match self.registry.record(&Key::Service(node.clone(), id.clone())) {
+                Some(Value::Service(service)) => service.name,
+                Some(Value::Node(_) | Value::Check(_)) | None => id,
+            });
+        // As in Consul, an alias on the same node needs no access to that node.
+        let reads = |resource, name: &str| rules.allows(resource, Access::Read, name);
+        !(is_local || reads(Resource::Node, &node))
+            || name.is_some_and(|name| !reads(Resource::Service, &name))
     }
 
     /// Starts or redefines a check, whose record must already be registered.
@@ -141,6 +187,7 @@ impl AgentCore {
         let checking = &mut self.checking;
         checking.versions.checks += u64::from(checking.by_clients.remove(&id).is_some());
         checking.local.leases.remove(&id);
+        checking.local.callers.remove(&id);
         checking.earlier.remove(&id);
         self.check(Input::Removed(id), pending);
         if !self.checking.aliases.is_empty() {
@@ -196,7 +243,12 @@ impl AgentCore {
 
     /// Writes a check's result into its record.
     fn publish(&mut self, check: &str, finding: &Finding, pending: &mut Pending<'_>) {
-        let (Finding { status, output }, at) = (finding, self.wall(pending.now));
+        let hidden = self.is_target_hidden(check).then(|| Finding {
+            status: Status::Critical,
+            output: "the target does not exist, or the token may not read it".to_owned(),
+        });
+        let (Finding { status, output }, at) =
+            (hidden.as_ref().unwrap_or(finding), self.wall(pending.now));
         let found = Found { node: &self.site.name, check, status: *status, output, at };
         let before = self.registry.own_version();
         // The record is missing if the check is being removed.
@@ -215,6 +267,12 @@ impl AgentCore {
             let seen = Some(finding.clone());
             if self.checking.aliases.insert(subject.clone(), seen.clone()) != Some(seen) {
                 self.check(Input::Seen { subject, finding }, pending);
+            }
+        }
+        // A token's access to a target can change while the target's health does not.
+        for id in self.checking.local.callers.keys().cloned().collect::<Vec<_>>() {
+            if let Some(finding) = self.checking.checks.finding(&id).cloned() {
+                self.publish(&id, &finding, pending);
             }
         }
     }

@@ -100,7 +100,7 @@ impl AgentCore {
             }
         }
         self.checking.versions.local += 1;
-        self.site.acl = Arc::clone(&configuration.acl);
+        self.configure_access(&configuration.acl, &mut pending);
         self.registry.set_health(now, configuration.health.clone(), &mut pending.commands);
         self.settle(pending);
         let defined = self

@@ -19,6 +19,7 @@
 //! - A check keeps its status when it is redefined. It also keeps its status across a restart,
 //!   provided that the saved files are loaded.
 
+mod access;
 mod checking;
 mod configuration;
 mod machine;
@@ -26,10 +27,11 @@ mod requests;
 mod saving;
 mod sessions;
 
+pub use access::AccessReport;
 pub use configuration::{Configuration, Registration};
 pub use machine::{AgentCore, Output, Setup, tags};
 pub use saving::{Local, Saved, Versions};
-pub use sessions::{SessionKeeper, Step, complaint};
+pub use sessions::{REAPERS, SessionKeeper, Step, complaint};
 
 #[cfg(test)]
 mod tests;

@@ -4,6 +4,7 @@
 //! The outputs of each layer are inputs to its neighbours. The remaining outputs are commands for
 //! the host.
 
+use crate::access::Access;
 use crate::checking::Checking;
 use crate::saving::Saved;
 use base::{Machine, Rng, Time, WallTime};
@@ -22,6 +23,7 @@ pub struct AgentCore {
     pub(crate) swim: Swim,
     pub(crate) registry: Registry,
     pub(crate) checking: Checking,
+    pub(crate) access: Access,
     pub(crate) site: Site,
     pub(crate) cache: Cache,
     /// When the member list in `site` was last refreshed. A membership change resets this to
@@ -115,7 +117,8 @@ impl AgentCore {
         let version = env!("CARGO_PKG_VERSION").to_owned();
         let site = Site { datacenter, name, id, address, port, version, ..Site::default() };
         let (swim, cache) = (Swim::new(swim, me, rng, now), Cache::default());
-        AgentCore { swim, registry, checking, site, cache, listed: None, origin: wall }
+        let access = Access::new(tags);
+        AgentCore { swim, registry, checking, access, site, cache, listed: None, origin: wall }
     }
 
     /// Tells the agent the wall-clock time, which may have been adjusted since the start.
@@ -139,6 +142,11 @@ impl AgentCore {
         &self.swim
     }
 
+    /// Stops contacting an address that was given to join the cluster.
+    pub fn forget_seed(&mut self, address: SocketAddr) {
+        self.swim.forget_seed(address);
+    }
+
     /// The registry, for reads that change nothing.
     #[must_use]
     pub fn registry(&self) -> &Registry {
@@ -160,12 +168,15 @@ impl AgentCore {
 
     /// Passes outputs between the layers until only commands for the host remain.
     pub(crate) fn settle(&mut self, mut pending: Pending<'_>) {
+        self.mirror_aliases(&mut pending);
         while !pending.gossip.is_empty() || !pending.commands.is_empty() {
             for output in std::mem::take(&mut pending.gossip) {
-                if matches!(output, swim::Output::Event(_)) {
+                if let swim::Output::Event(event) = &output {
                     self.listed = None;
+                    self.learn_policy(subject(event), &mut pending);
                 }
-                if let Some(fact) = fact(output, pending.out) {
+                if let Some(mut fact) = fact(output, pending.out) {
+                    self.receive_policy(&mut fact, &mut pending);
                     self.registry.handle(pending.now, fact, &mut pending.commands);
                 }
             }
@@ -179,16 +190,20 @@ impl AgentCore {
     /// Performs a command of the registry.
     fn command(&mut self, command: registry::Output, pending: &mut Pending<'_>) {
         let input = match command {
-            registry::Output::Spread { subject, bytes } => swim::Input::Spread { subject, bytes },
+            registry::Output::Spread { subject, bytes } => {
+                swim::Input::Spread { subject, bytes: self.with_policy(bytes) }
+            }
             registry::Output::Knows(hash) => swim::Input::Knows(hash),
-            registry::Output::Answer { call, bytes } => swim::Input::Answer(call, bytes),
+            registry::Output::Answer { call, bytes } => {
+                swim::Input::Answer(call, self.with_policy(bytes))
+            }
             registry::Output::Changed(topics) => {
                 self.checking.notice(&topics);
                 return pending.out.push(Output::Changed(topics));
             }
             registry::Output::Ask { call, to, bytes } => match self.swim.member(&to) {
                 Some(member) => {
-                    let to = member.record.address;
+                    let (to, bytes) = (member.record.address, self.with_policy(bytes));
                     swim::Input::Ask(Call { id: call, to, bytes, within: ANSWER_MAX })
                 }
                 // The registry wants to contact a member whose hash it has seen, but gossip has
@@ -229,6 +244,18 @@ fn fact(output: swim::Output, out: &mut Vec<Output>) -> Option<registry::Input> 
     None
 }
 
+/// The member that an event is about.
+fn subject(event: &Event) -> &str {
+    let (Event::Joined(name)
+    | Event::Updated(name)
+    | Event::Suspected { name, .. }
+    | Event::Refuted(name)
+    | Event::Failed(name)
+    | Event::Left(name)
+    | Event::Conflict { name, .. }) = event;
+    name
+}
+
 fn presence(event: &Event) -> Option<registry::Input> {
     let (name, presence) = match event {
         Event::Joined(name) | Event::Refuted(name) => (name, Presence::Alive),
@@ -256,6 +283,7 @@ impl Machine for AgentCore {
         if is_due(self.checking.deadline()) {
             self.check(health::Input::TimerExpired, &mut pending);
         }
+        self.review_policy(&mut pending);
         self.settle(pending);
     }
 

@@ -1,6 +1,7 @@
 //! Answers requests to Consul's API, and applies their side effects to the health checks and to
 //! gossip.
 
+use crate::access::is_access_tag;
 use crate::machine::{AgentCore, Output, Pending, tags};
 use base::{Machine, Time};
 use consul::{Act, Answer, Api, GossipMember, Reply, Request};
@@ -41,6 +42,7 @@ impl AgentCore {
         for act in all {
             match act {
                 Act::Start(check) => {
+                    self.note_caller(&check, request);
                     if let Err(error) = self.start_check(*check, origin, &mut pending) {
                         reply = Reply::Now(Answer::text(400, &error.to_string()));
                     }
@@ -110,7 +112,7 @@ fn member(seen: &Seen) -> GossipMember {
         address: address.ip().to_string(),
         port: address.port(),
         presence,
-        tags: tags(seen),
+        tags: tags(seen).into_iter().filter(|(tag, _)| !is_access_tag(tag)).collect(),
     }
 }
 

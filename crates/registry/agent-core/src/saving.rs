@@ -1,7 +1,9 @@
 //! What an agent saves for its next start.
 
+use crate::access::ClusterPolicy;
 use crate::machine::AgentCore;
 use base::Time;
+use consul::acl::TokenId;
 use health::Definition;
 use minicbor::{Decode, Encode};
 use registry::State;
@@ -30,6 +32,11 @@ pub struct Local {
     /// while the agent was down.
     #[n(1)]
     pub(crate) configured: SortedSet<Key>,
+    #[cbor(n(2), default)]
+    pub(crate) policy: ClusterPolicy,
+    /// For each alias check that a client has defined, the client's token.
+    #[cbor(n(3), default)]
+    pub(crate) callers: SortedMap<String, TokenId>,
 }
 
 /// Counts the changes to each part of [`Saved`].

@@ -2,9 +2,9 @@
 //!
 //! A session is a persistent znode, so it outlives the process of its agent. While that agent is
 //! connected to the ensemble, the agent ends the session when the TTL expires or one of the
-//! session's checks fails. One elected agent, the reaper, handles the sessions of disconnected
-//! agents. The reaper ends such a session at once if the session depends on `serfHealth`, and
-//! otherwise when its TTL expires.
+//! session's checks fails. A few elected agents, the reapers, end the sessions of a disconnected
+//! agent that depend on `serfHealth`. They also time every TTL themselves, because a dead agent
+//! appears connected for a while, which must not add to the TTL.
 //!
 //! A client can renew a session through any agent, which then writes the session's znode. The
 //! keeper polls the znode's version, and ends a session only if that version is still the same.
@@ -34,8 +34,8 @@ struct Kept {
     /// the znode has been read.
     version: Option<(i32, Time)>,
     next_look: Time,
-    /// When this agent became responsible for the session.
-    since: Time,
+    /// Since when the session's agent has been disconnected.
+    abandoned: Option<Time>,
 }
 
 /// A request that the host sends to the ensemble.
@@ -71,29 +71,32 @@ impl SessionKeeper {
         }
     }
 
-    fn insert(&mut self, now: Time, id: &str, session: &Session) {
-        let new = || Kept { session: session.clone(), version: None, next_look: now, since: now };
-        self.kept.entry(id.to_owned()).or_insert_with(new);
+    fn insert(&mut self, now: Time, id: &str, session: &Session) -> &mut Kept {
+        let new =
+            || Kept { session: session.clone(), version: None, next_look: now, abandoned: None };
+        self.kept.entry(id.to_owned()).or_insert_with(new)
     }
 
-    /// Takes over the sessions of the agents that are not in `present`. The reaper must read the
-    /// list of sessions before the list of connected agents. In the opposite order, an agent could
-    /// reconnect and create a session between the two reads, and that session would appear
-    /// abandoned. An agent that is no longer the reaper passes an empty `sessions`.
+    /// Takes on the sessions that have a TTL, and those of the agents that are not in `present`. A
+    /// reaper must read the list of sessions before the list of connected agents. In the opposite
+    /// order, an agent could reconnect and create a session between the two reads, and that session
+    /// would appear abandoned. An agent that is no longer a reaper passes an empty `sessions`.
     pub fn survey(
         &mut self,
         now: Time,
         sessions: &SortedMap<String, Session>,
         present: &SortedSet<String>,
     ) {
-        let is_abandoned = |it: &Session| !it.agent.is_empty() && !present.contains(&it.agent);
+        let is_abandoned = |it: &Session| !present.contains(&it.agent);
+        let is_watched = |it: &Session| !it.agent.is_empty() && (it.ttl_ms > 0 || is_abandoned(it));
         let me = &self.me;
         self.kept.retain(|id, kept| {
-            kept.session.agent == *me || sessions.get(id).is_some_and(is_abandoned)
+            kept.session.agent == *me || sessions.get(id).is_some_and(is_watched)
         });
         for (id, session) in sessions {
-            if is_abandoned(session) && session.agent != self.me {
-                self.insert(now, id, session);
+            if is_watched(session) && session.agent != self.me {
+                let kept = self.insert(now, id, session);
+                kept.abandoned = is_abandoned(session).then(|| kept.abandoned.unwrap_or(now));
             }
         }
     }
@@ -156,8 +159,9 @@ impl Kept {
     /// The reason why a disconnected agent's session must end now, if any. The expiry of the TTL is
     /// not considered here.
     fn abandonment(&self, now: Time) -> Option<String> {
+        let since = self.abandoned?;
         let needs_agent = self.session.node_checks.iter().any(|check| check == MEMBER_CHECK);
-        (needs_agent || self.since + ABSENCE_MAX <= now).then(|| "its agent is gone".to_owned())
+        (needs_agent || since + ABSENCE_MAX <= now).then(|| "its agent is gone".to_owned())
     }
 }
 
@@ -175,6 +179,8 @@ pub fn complaint(registry: &Registry, session: &Session) -> Option<String> {
     all.filter(|check| *check != MEMBER_CHECK).find_map(complaint)
 }
 
+/// How many agents act as reapers. TTLs stay exact unless the hosts of all of them fail together.
+pub const REAPERS: u32 = 3;
 /// How many times the keeper reads a session's version within one expiry period. With this many
 /// reads, a session expires at most 5 % late.
 const LOOKS: u32 = 20;

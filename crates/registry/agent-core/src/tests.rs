@@ -147,6 +147,40 @@ fn alias_follows_its_target_and_maintenance_survives_a_restart() {
 }
 
 #[test]
+fn a_cluster_that_denies_keeps_denying_until_its_last_source_is_changed() {
+    let meet = |agent: &mut Running, generation, tags: &[(&str, &str)]| {
+        let meta = minicbor::to_vec(SortedMap::from_iter(tags.iter().copied())).unwrap().into();
+        let address = ([10, 0, 0, 2], 8301).into();
+        let record = swim::Record { name: "b".into(), address, generation, incarnation: 0, meta };
+        let mut other = swim::Swim::new(swim::Config::lan("dc1"), record, Rng::new(2), agent.now);
+        let mut out = Vec::new();
+        other.handle(agent.now, swim::Input::Join(vec![([10, 0, 0, 1], 8301).into()]), &mut out);
+        for output in out {
+            if let swim::Output::Ask(swim::Call { id, bytes, .. }) = output {
+                let asked = swim::Input::Asked { call: id, from: address, bytes };
+                agent.core.handle(agent.now, asked, &mut agent.out);
+            }
+        }
+    };
+    let denies = |agent: &Running| agent.core.site().acl.denies();
+    let mut agent = Running::start(0, Saved::default(), &[]);
+    let before = agent.core.versions();
+    assert!(!agent.core.knows_default_policy());
+    meet(&mut agent, 1, &[("acl-deny", ""), ("acl-epoch", "1")]);
+    assert!(denies(&agent) && agent.core.versions() != before);
+    agent = agent.restart(1, &[]);
+    agent.now += Duration::from_secs(48 * 3600);
+    agent.pass(2);
+    assert!(denies(&agent) && agent.core.access_report().is_inherited, "time is no evidence");
+
+    // A former source that has never met `b` has raised the epoch.
+    meet(&mut agent, 2, &[("acl-deny", ""), ("acl-epoch", "2")]);
+    assert!(denies(&agent));
+    meet(&mut agent, 3, &[("acl-epoch", "2")]);
+    assert!(!denies(&agent) && agent.restart(2, &[]).core.knows_default_policy());
+}
+
+#[test]
 fn reaper_ends_the_sessions_of_an_absent_agent_as_consul_does() {
     let registry = registry::Registry::new(registry::Config::new("r", 1), Time::ZERO, Rng::new(1));
     let session = |agent: &str, checks: &[&str], ttl_ms| {
@@ -177,6 +211,11 @@ fn reaper_ends_the_sessions_of_an_absent_agent_as_consul_does() {
             }
         }
     }
-    let expected = [("serf", None, 0), ("ttl", Some(3), 50), ("plain", None, 72 * 3600)];
+    let expected = [
+        ("serf", None, 0),
+        ("present", Some(3), 50),
+        ("ttl", Some(3), 50),
+        ("plain", None, 72 * 3600),
+    ];
     assert_eq!(ended, expected.map(|(id, version, at)| (id.to_owned(), version, at)));
 }

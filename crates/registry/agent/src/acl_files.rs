@@ -14,7 +14,7 @@
 //! Invariant: an error never quotes a secret.
 
 use crate::config::{Config, DefaultPolicy, Format, Node, Value, parse_document};
-use consul::acl::{ANONYMOUS, Access, Acl, Policy};
+use consul::acl::{self, ANONYMOUS, Access, Acl, Policy};
 use sorted::{SortedMap, StableSort};
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -31,14 +31,16 @@ pub(crate) fn read(config: &Config, node: &str) -> Result<Acl, String> {
     let mut acl = Acl::new(settings.default_policy != Some(DefaultPolicy::Deny));
     acl.guards_key_lists = settings.enable_key_list_policy == Some(true);
     acl.default_secret = settings.default_token.as_ref().map(|secret| secret.0.clone());
+    acl.dns_secret = settings.dns_token.as_ref().map(|secret| secret.0.clone());
+    acl.bridge_secret = config.quorate.bridge_token.as_ref().map(|secret| secret.0.clone());
     let management = Policy::everything(Access::Write);
     // Operators often use one secret for both of these tokens. The management token is added last,
     // so that it replaces the weaker recovery token in that case.
     if let Some(secret) = &settings.agent_recovery_token {
-        acl.add(Some(&secret.0), "agent_recovery", &[("agent", &Policy::of_agent(node))]);
+        acl.add(Some(&secret.0), acl::RECOVERY, &[("agent", &Policy::of_agent(node))]);
     }
     if let Some(secret) = &settings.initial_management_token {
-        acl.add(Some(&secret.0), "initial_management", &[(MANAGEMENT, &management)]);
+        acl.add(Some(&secret.0), acl::MANAGEMENT, &[(MANAGEMENT, &management)]);
     }
     let built_in = [(MANAGEMENT, management), (READ_ONLY, Policy::everything(Access::List))];
     let mut policies: Policies = built_in.map(|(name, policy)| (name.to_owned(), policy)).into();
@@ -55,10 +57,14 @@ pub(crate) fn read(config: &Config, node: &str) -> Result<Acl, String> {
             file.add_token(&mut acl, name, token, &policies)?;
         }
     }
-    for (key, secret) in [("default", &settings.default_token), ("dns", &settings.dns_token)] {
+    for (key, secret) in [
+        ("acl.tokens.default", &settings.default_token),
+        ("acl.tokens.dns", &settings.dns_token),
+        ("quorate.bridge_token", &config.quorate.bridge_token),
+    ] {
         if secret.as_ref().is_some_and(|secret| acl.rules(Some(&secret.0)).is_err()) {
             return Err(format!(
-                "acl.tokens.{key}: no token has this secret; agents have no servers that store tokens, so define it in a file of quorate.acl_files"
+                "{key}: no token has this secret; agents have no servers that store tokens, so define it in a file of quorate.acl_files"
             ));
         }
     }

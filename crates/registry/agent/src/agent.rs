@@ -10,7 +10,7 @@ use crate::options::Options;
 use crate::settings::Settings;
 use crate::start::StartError;
 use crate::watches::Watches;
-use crate::{bridging, consul_bridge};
+use crate::{acl_warnings, bridging, consul_bridge};
 use base::boxed;
 use registry::model::{Key, Value};
 use rustix::process::{Resource, getrlimit};
@@ -70,19 +70,16 @@ impl Agent {
         options
             .tags
             .extend(consul.as_ref().map(|_| (consul_bridge::TAG.to_owned(), String::new())));
-        let wide = match &options.wide {
-            Some(wide) => {
-                options.tags.insert(WIDE.to_owned(), String::new());
-                Some(Host::start(&options.in_wide_pool(wide)).await?)
-            }
-            None => None,
-        };
+        let wide = start_wide(&options).await?;
+        options.tags.extend(wide.as_ref().map(|_| (WIDE.to_owned(), String::new())));
         let host = Host::start_with(&options, &core).await?;
         release_external_records(&host);
         let centres = Datacenters::new(&options.datacenter, host.clone(), wide.clone());
         let naming = DnsServer::new(centres.clone(), names, recursors);
         let ensemble = options.ensemble.as_deref();
-        let ensemble = ensemble.map(|name| Ensemble::start(name, &options, host.clone()));
+        let ensemble =
+            ensemble.map(|name| Ensemble::start(name, &options, host.clone())).transpose()?;
+        tokio::spawn(boxed(acl_warnings::run(host.clone(), acl_warnings::Exposure::of(&options))));
         let (sender, wishes) = mpsc::unbounded_channel();
         let face = HttpApi::new(centres.clone(), ensemble.clone(), sender, &options);
         face.configure(&options.config.http);
@@ -153,7 +150,9 @@ impl Agent {
         let options = Options { meta, services, runs_programs, config, ..self.options.clone() };
         let Settings { core, names, recursors } = options.settings()?;
         crate::watches::validate(&options.config.watches)?;
+        let old = self.host.act(|core, _, _| Arc::clone(core.configured_acl()));
         self.host.configure(&core).await?;
+        acl_warnings::after_reload(&old, &core.acl, &self.host.acl());
         self.naming.configure(names, recursors);
         self.face.configure(&options.config.http);
         self.watches.set(&options.config.watches);
@@ -211,6 +210,20 @@ impl Agent {
             ensemble.close().await;
         }
         self.stop().await;
+    }
+}
+
+/// Joins the WAN pool. If only `server` asks for that, as in a file for a single datacenter, the agent
+/// also starts without the port.
+async fn start_wide(options: &Options) -> Result<Option<Host>, StartError> {
+    let Some(wide) = &options.wide else { return Ok(None) };
+    let is_implied = options.config.server && options.config.quorate.wan.is_none();
+    match Host::start(&options.in_wide_pool(wide)).await {
+        Err(error @ StartError::Bind(..)) if is_implied && wide.join.is_empty() => {
+            tracing::warn!("other datacenters cannot join this agent: {error}");
+            Ok(None)
+        }
+        started => started.map(Some),
     }
 }
 

@@ -14,6 +14,7 @@ use crate::ensemble::servers_and_root;
 use crate::host::Host;
 use crate::options::Options;
 use base::{boxed, mix};
+use consul::acl::{Access, Resource};
 use quorate_client::{Builder, Cache, Error, Guard, Mode, Nodes, Transaction};
 use registry::Registry;
 use registry::view::Instance;
@@ -144,9 +145,19 @@ impl Bridge {
 
     fn plan(&self, nodes: &Nodes, registered: &Registered) -> Plan {
         let nodes = nodes.iter().map(|(path, node)| (path, &*node.data));
-        let instances = registered.instances.iter();
-        let instances: Vec<_> = instances.map(|(instance, is)| (&**instance, *is)).collect();
-        plan(&self.target, nodes, &instances)
+        let acl = self.host.acl();
+        let rules = acl.bridge_rules();
+        let instances = registered.instances.iter().map(|(it, is_offered)| {
+            (&**it, *is_offered && rules.sees(&it.node.name, Some(&it.service.name)))
+        });
+        let mut plan = plan(&self.target, nodes, &instances.collect::<Vec<_>>());
+        plan.imports.retain(|found| {
+            let is_allowed = rules.allows(Resource::Service, Access::Write, &found.service.name);
+            let why = || (found.id.clone(), "the bridge's token may not write it".to_owned());
+            plan.unreadable.extend((!is_allowed).then(why));
+            is_allowed
+        });
+        plan
     }
 
     /// Registers the instances found in the ensemble. Returns a message for each one that is

@@ -6,6 +6,7 @@
 //! takes them over.
 //!
 //! Invariant: the bridge removes a copy only after it has read all instances of the other side.
+//! Consul omits what a token may not read without saying so, so the bridge asks before each removal.
 
 mod copies;
 
@@ -16,6 +17,7 @@ use agent_core::tags;
 use copies::{Catalog, Change, Entry};
 use registry::Registry;
 use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 use sorted::{SortedMap, SortedSet};
 use std::time::{Duration, Instant};
 use web::encoded;
@@ -93,14 +95,23 @@ impl Bridge {
             entries
                 .append(&mut self.get(&format!("/v1/health/service/{}", encoded(name))).await?.1);
         }
-        let consul = Catalog::of_consul(entries);
-        let (quorate, digest) = self.host.with_registry(|registry, now, out| {
-            let quorate = Catalog::of_quorate(registry);
-            for change in quorate.changes(&consul) {
-                problems.extend(change.apply(registry, now, out).err());
+        let acl = self.host.acl();
+        let consul = Catalog::of_consul(entries, acl.bridge_rules());
+        let (quorate, digest) = self
+            .host
+            .with_registry(|it, _, _| (Catalog::of_quorate(it, acl.bridge_rules()), digest(it)));
+        for change in quorate.changes(&consul) {
+            if let Some((node, services)) = quorate.originals(&change)
+                && !self.may_read(node, &services).await?
+            {
+                let text = "the token may no longer read some of Consul's nodes or services, so their \
+                            copies are kept with their last health";
+                problems.insert(text.to_owned());
+                continue;
             }
-            (quorate, digest(registry))
-        });
+            problems
+                .extend(self.host.with_registry(|it, now, out| change.apply(it, now, out)).err());
+        }
         for change in consul.changes(&quorate) {
             let (path, body) = change.request();
             let (status, _, text) = self.send(Method::PUT, path, body.to_string()).await?;
@@ -110,6 +121,32 @@ impl Bridge {
             }
         }
         Ok(Marks([of_services, of_nodes, of_checks], digest))
+    }
+
+    /// Whether Consul lets the bridge's token read these services on a node.
+    async fn may_read(&self, node: &str, services: &[&str]) -> Result<bool, String> {
+        let wanted = services.iter().map(|name| ("service", *name)).chain([("node", node)]);
+        let wanted = wanted
+            .map(|(kind, name)| json!({ "Resource": kind, "Segment": name, "Access": "read" }));
+        for wanted in wanted.collect::<Vec<_>>().chunks(AUTHORIZE_MAX) {
+            let body = json!(wanted).to_string();
+            let (status, _, text) = self.send(Method::POST, AUTHORIZE, body).await?;
+            let Ok(answers) = serde_json::from_str::<Vec<Value>>(&text) else {
+                if status == 403 || status >= 500 {
+                    return Err(format!("{AUTHORIZE}: status {status}: {text}"));
+                }
+                // ACLs are off, or Consul is older than 1.7. It always has the service of its servers.
+                return Ok(!self
+                    .get::<Vec<Value>>("/v1/health/service/consul")
+                    .await?
+                    .1
+                    .is_empty());
+            };
+            if !answers.iter().all(|answer| answer["Allow"] == true) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Waits until either side has changed, or for [`LOOK_AGAIN`].
@@ -167,6 +204,10 @@ fn digest(registry: &mut Registry) -> u64 {
 /// The Consul endpoints that the bridge watches. Every change of an instance changes the index of
 /// at least one of them.
 const WATCHED: [&str; 3] = ["/v1/catalog/services", "/v1/catalog/nodes", "/v1/health/state/any"];
+/// Tells what a token may do. Consul's web UI uses it.
+const AUTHORIZE: &str = "/v1/internal/acl/authorize";
+/// Consul's limit on the questions in one request.
+const AUTHORIZE_MAX: usize = 64;
 /// The minimum time between two passes.
 const PACE: Duration = Duration::from_millis(100);
 const PAUSE: Duration = Duration::from_secs(1);

@@ -54,15 +54,15 @@ impl Dispatcher {
         }
         match wish {
             PeerRequest::Keys(order) => Some(encoded(&self.centres.site.obey(order).await)),
-            PeerRequest::AllKeys(order) => {
-                Some(encoded(&rotation::here(&self.centres, &order).await))
+            PeerRequest::AllKeys(order, token) => {
+                Some(encoded(&rotation::for_others(&self.centres, &order, token.as_deref()).await))
             }
             PeerRequest::Request(request) => {
                 Some(encoded(&ForwardedResponse::new(self.face.answer_for_others(&request).await)))
             }
             PeerRequest::Query(query) => {
                 let by = if query.is_by_tcp { Transport::Tcp } else { Transport::Udp };
-                self.naming.look_up(by, &query.message)
+                self.naming.look_up(by, &query.message, query.token.as_deref())
             }
             PeerRequest::Seen(subject) => {
                 let notes =

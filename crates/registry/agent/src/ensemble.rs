@@ -5,6 +5,7 @@
 //! agent is connected. The Consul sessions of the agent's clients outlive the ZooKeeper session:
 //! see [`agent_core::SessionKeeper`].
 
+mod default_policy;
 mod janitor;
 mod keeping;
 mod operations;
@@ -13,6 +14,7 @@ mod trouble;
 
 use crate::host::Host;
 use crate::options::Options;
+use crate::start::StartError;
 use agent_core::SessionKeeper;
 use base::boxed;
 use consul::kv::{Layout, Operation, Session};
@@ -22,6 +24,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore};
 use trouble::EnsembleError;
+use znode_acls::Subtree;
 
 /// An agent's connection to the ensemble.
 #[derive(Clone, Debug)]
@@ -43,6 +46,12 @@ struct Shared {
     link: Mutex<Link>,
     /// Limits how many memory-intensive responses are built concurrently.
     large: Semaphore,
+    /// The znodes to protect, if the agent has a way to do that.
+    subtree: Option<Subtree>,
+    /// The znode with the default ACL policy of this agent's datacenter.
+    policy_path: String,
+    /// The last ZooKeeper session that was [prepared](Ensemble::prepare).
+    prepared: tokio::sync::Mutex<i64>,
 }
 
 #[derive(Debug)]
@@ -58,15 +67,29 @@ impl Ensemble {
     /// Connects to the ensemble, and keeps a connection for as long as the agent runs. The connect
     /// string has the form `HOST:PORT,…/PATH`. Call this method inside the runtime that will drive
     /// the connection.
-    pub(crate) fn start(name: &str, options: &Options, host: Host) -> Ensemble {
+    pub(crate) fn start(name: &str, options: &Options, host: Host) -> Result<Ensemble, StartError> {
         let (servers, root) = servers_and_root(name, FOLDER);
+        let (layout, acl, login) =
+            (Layout::new(root.trim_end()), options.ensemble_acl()?, &options.login);
+        let has_login = login.properties.is_some() || !login.identities.is_empty();
+        let subtree = (has_login || !acl.is_empty()).then(|| Subtree {
+            root: root.trim_end().to_owned(),
+            members: layout.agents(),
+            children: Layout::CHILDREN,
+            process_name: |znode, _| Layout::present(znode).unwrap_or_default(),
+            may_protect: true,
+            acl,
+        });
         let grace = options.config.quorate.session_grace.unwrap_or(SESSION_TIMEOUT);
         let builder = options.login.builder(servers).session_timeout(grace);
         let me = Session::agent_id(&options.name, &options.datacenter);
         let ensemble = Ensemble(Arc::new(Shared {
             servers: servers.to_owned(),
             builder: builder.request_timeout(REQUEST_MAX).frame_size_max(ANSWER_MAX_BYTES),
-            layout: Layout::new(root.trim_end()),
+            policy_path: layout.default_policy(&options.datacenter),
+            layout,
+            subtree,
+            prepared: tokio::sync::Mutex::new(0),
             keeper: Mutex::new(SessionKeeper::new(me.clone())),
             me,
             has_sessions: Notify::new(),
@@ -77,13 +100,14 @@ impl Ensemble {
         tokio::spawn(boxed(ensemble.clone().clean()));
         tokio::spawn(boxed(ensemble.clone().keep_sessions()));
         tokio::spawn(boxed(ensemble.clone().attend_and_reap()));
-        ensemble
+        Ok(ensemble)
     }
 
     /// Ends the sessions of this agent's clients at once, since other clients may be waiting for
     /// their locks.
     pub(crate) async fn close(&self) {
-        if !self.0.host.with_members(swim::Swim::is_name_taken) {
+        let has_twin = tokio::time::timeout(CONNECT_MAX + REQUEST_MAX, self.has_twin());
+        if !self.0.host.with_members(swim::Swim::is_name_taken) && has_twin.await == Ok(false) {
             self.end_all(&self.0.me).await;
         }
         let link = std::mem::replace(&mut *self.link(), Link::Closed);
@@ -96,6 +120,11 @@ impl Ensemble {
     /// Ends the sessions of a failed agent that an operator has removed.
     pub(crate) async fn end_sessions_of(&self, node: &str, datacenter: &str) {
         self.end_all(&Session::agent_id(node, datacenter)).await;
+    }
+
+    /// Waits for a connection, through which the agent may learn that its cluster denies by default.
+    pub(crate) async fn connect(&self) -> Result<(), Answer> {
+        self.connected().await.map(drop).map_err(|trouble| trouble.answer(&self.0.servers))
     }
 
     /// Executes a client's request.
@@ -169,7 +198,33 @@ impl Ensemble {
             let connected = tokio::time::timeout(CONNECT_MAX, connected).await;
             connected.unwrap_or(Err(Error::Unreachable))?;
         }
+        self.prepare(&client).await?;
         Ok(client)
+    }
+
+    /// Makes a new session create its znodes with the ACL that is in force, and learns the default
+    /// policy before the session serves any key.
+    async fn prepare(&self, client: &Client) -> Result<(), Error> {
+        let prepared = tokio::time::timeout(REQUEST_MAX, self.0.prepared.lock()).await;
+        let (mut prepared, session) =
+            (prepared.or(Err(Error::Unreachable))?, client.identity().session_id);
+        if *prepared == session {
+            return Ok(());
+        }
+        if let Some(subtree) = &self.0.subtree {
+            if client.exists(&subtree.root).await?.is_none() {
+                client.create_all(&subtree.root).await?;
+            }
+            subtree.join(client).await?;
+        }
+        self.share_policy(client).await?;
+        *prepared = session;
+        tokio::spawn(boxed(self.clone().keep_sharing_policy(client.clone())));
+        if let Some(subtree) = self.0.subtree.clone() {
+            let client = client.clone();
+            tokio::spawn(boxed(async move { subtree.maintain(&client).await }));
+        }
+        Ok(())
     }
 }
 

@@ -3,9 +3,11 @@
 //! One lock guards the state machine, and is never held while waiting. The task that feeds an input
 //! to the state machine performs the resulting commands right after it releases the lock.
 
+mod events;
 mod joining;
 mod saving;
 
+pub(crate) use joining::Lookup;
 pub(crate) use saving::Urgency;
 
 use crate::call::{self, Asked, Kind};
@@ -26,10 +28,10 @@ use registry::{Registry, Topic};
 use sorted::SortedMap;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use swim::{Call, CallId, Event, Input, Swim};
+use swim::{Call, CallId, Input, Swim};
 use tokio::net::{TcpStream, UdpSocket};
 use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc, oneshot, watch};
@@ -49,6 +51,8 @@ struct Shared {
     questions: Mutex<Questions>,
     mail: Mail,
     pool: Pool,
+    /// Whether a name to join has not been resolved yet.
+    is_resolving: AtomicBool,
     waiters: Waiters,
     /// Counts membership events.
     changes: AtomicU64,
@@ -111,6 +115,7 @@ impl Host {
             questions: Mutex::default(),
             mail: Mail::new(),
             pool: options.pool,
+            is_resolving: AtomicBool::new(!options.join.is_empty()),
             waiters: Waiters::default(),
             changes: AtomicU64::new(0),
             messages: AtomicU64::new(0),
@@ -124,6 +129,7 @@ impl Host {
         });
         let host = Host(shared);
         if options.pool == Pool::Site {
+            host.take_over_maintenance(options);
             host.configure(configuration).await?;
         }
         tracing::info!(name = options.name, %address, "listening for gossip");
@@ -133,7 +139,7 @@ impl Host {
         tokio::spawn(boxed(ports::accept(streams, QUESTIONS_MAX, move |stream, from| {
             listener.clone().listen(stream, from)
         })));
-        tokio::spawn(boxed(host.clone().join(options.join.clone())));
+        tokio::spawn(boxed(host.clone().join(options.join.clone(), Lookup::Repeatedly)));
         tokio::spawn(boxed(host.clone().keep()));
         tokio::spawn(boxed(host.clone().keep_own()));
         Ok(host)
@@ -235,6 +241,11 @@ impl Host {
         look(self.0.member().swim())
     }
 
+    /// The tokens and the default policy that apply now.
+    pub(crate) fn acl(&self) -> Arc<consul::acl::Acl> {
+        Arc::clone(&self.0.member().site().acl)
+    }
+
     /// The CAs that health checks trust. They are loaded when first needed.
     pub(crate) fn trust(&self) -> &Trust {
         &self.0.trust
@@ -306,7 +317,7 @@ impl Host {
             }
             Output::Event(event) => {
                 self.0.changes.fetch_add(1, Ordering::Release);
-                log(&event);
+                events::log(&event);
             }
             Output::Changed(topics) => self.0.waiters.wake(&topics),
             Output::Run(run, check) => {
@@ -460,22 +471,6 @@ impl Shared {
 
     fn questions(&self) -> MutexGuard<'_, Questions> {
         self.questions.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-fn log(event: &Event) {
-    match event {
-        Event::Joined(name) => tracing::info!(%name, "an agent has joined"),
-        Event::Updated(name) => tracing::debug!(%name, "an agent has updated its metadata"),
-        Event::Suspected { name, by, why } => {
-            tracing::info!(%name, %by, ?why, "an agent is suspected to have failed");
-        }
-        Event::Refuted(name) => tracing::info!(%name, "an agent is reachable again"),
-        Event::Failed(name) => tracing::warn!(%name, "an agent is declared dead"),
-        Event::Left(name) => tracing::info!(%name, "an agent has left"),
-        Event::Conflict { name, address } => {
-            tracing::error!(%name, other = %address, "two agents have the same node name: the first one keeps it, and the second one is refused");
-        }
     }
 }
 

@@ -7,7 +7,7 @@ mod port;
 use crate::agent::Wish;
 use crate::centres::{self, Datacenters};
 use crate::ensemble::Ensemble;
-use crate::host::{Host, Urgency};
+use crate::host::{Host, Lookup, Urgency};
 use crate::options::Options;
 use crate::waiters::Waiter;
 use crate::{noting, peer_requests};
@@ -37,6 +37,8 @@ struct Shared {
     wishes: mpsc::UnboundedSender<Wish>,
     /// Whether the console is served at `/ui`.
     has_page: bool,
+    /// Whether gossip is encrypted.
+    is_encrypted: bool,
 }
 
 impl HttpApi {
@@ -55,6 +57,7 @@ impl HttpApi {
             listed,
             wishes,
             has_page: options.config.ui,
+            is_encrypted: !options.keys.is_empty(),
         }))
     }
 
@@ -70,20 +73,23 @@ impl HttpApi {
             Ok(request) => Request { token, ..request },
             Err(answer) => return answer,
         };
-        if let Some(datacenter) = self.elsewhere(&request) {
+        let in_body = consul::datacenter_in_body(&request);
+        if let Some(datacenter) = self.elsewhere(&request, in_body.as_deref()) {
             // The agent in the other datacenter checks the token of a forwarded request. For a
             // keyring request this agent checks the token too, because the request also affects
             // this agent's keys.
             if let Err(answer) = self.allow_keyring(&request) {
                 return answer;
             }
-            let default = || self.0.host.act(|core, _, _| core.site().acl.default_secret.clone());
-            let token = request.secret().map(str::to_owned).or_else(default);
+            let token = Some(self.0.host.acl().effective(request.secret()).to_owned());
             let (method, target) = (method.to_owned(), target.to_owned());
             let asked =
                 peer_requests::Request { method, target, body: body.to_vec().into(), token };
             if let Some(answer) = Box::pin(self.0.centres.request(datacenter, asked)).await {
                 return answer;
+            }
+            if let Some(name) = datacenter {
+                return consul::no_path(name, &self.0.centres.own);
             }
         }
         self.answer_here(request, None).await
@@ -94,8 +100,7 @@ impl HttpApi {
         let peer_requests::Request { method, target, body, token } = request;
         match Request::new(method, target, body) {
             Ok(request) => {
-                let request = Request { token: token.as_deref(), ..request };
-                self.answer_here(request, Some(centres::WAIT_MAX)).await
+                self.answer_here(request.forwarded(token.as_deref()), Some(centres::WAIT_MAX)).await
             }
             Err(answer) => answer,
         }
@@ -104,12 +109,16 @@ impl HttpApi {
     /// The datacenter to forward a request to, or `None` if the request is for the local
     /// datacenter. `Some(None)` means that any local gateway can handle the request, because
     /// gateways know all datacenters.
-    fn elsewhere<'r>(&self, request: &'r Request<'_>) -> Option<Option<&'r str>> {
+    fn elsewhere<'r>(
+        &self,
+        request: &'r Request<'_>,
+        in_body: Option<&'r str>,
+    ) -> Option<Option<&'r str>> {
         let is_about_all = request.path == DATACENTERS || request.path == own::KEYRING;
         if is_about_all && self.0.centres.depends_on_gateway() {
             return Some(None);
         }
-        let datacenter = request.parameter("dc")?;
+        let datacenter = request.parameter("dc").or(in_body)?;
         let is_own = datacenter.is_empty() || *datacenter == *self.0.centres.own;
         (!is_own && !request.path.starts_with(AGENT)).then_some(Some(datacenter))
     }
@@ -117,6 +126,21 @@ impl HttpApi {
     /// What the token of a request may do.
     fn rules(&self, request: &Request<'_>) -> Result<Arc<Rules>, Answer> {
         self.0.host.act(|core, _, _| core.site().acl.rules(request.secret()).cloned())
+    }
+
+    /// Fails while this agent may belong to a cluster that denies by default, but has not met it yet.
+    /// A cluster with ACLs has a gossip key.
+    fn require_known_policy(&self) -> Result<(), Answer> {
+        let host = &self.0.host;
+        if !self.0.is_encrypted
+            || host.act(|core, _, _| core.knows_default_policy())
+            || !host.has_seeds()
+        {
+            return Ok(());
+        }
+        let text = "No known Consul servers: this agent has not reached any of its join addresses \
+                    yet, so it does not know the cluster's default ACL policy";
+        Err(Answer::text(500, text))
     }
 
     /// Handles a request in the local datacenter. `within` caps the wait of a blocking query.
@@ -162,7 +186,18 @@ impl HttpApi {
         }
         let ensemble = self.0.ensemble.as_ref()?;
         let read = || self.0.host.act(|core, now, _| Stored::read(request, core.site(), now));
-        let mut stored = match read()? {
+        let acl = self.0.host.acl();
+        let mut parsed = read()?;
+        if parsed.is_ok() {
+            if let Err(answer) = ensemble.connect().await.and_then(|()| self.require_known_policy())
+            {
+                return Some(answer);
+            }
+            if !Arc::ptr_eq(&acl, &self.0.host.acl()) {
+                parsed = read()?;
+            }
+        }
+        let mut stored = match parsed {
             Ok(stored) => stored,
             Err(answer) => return Some(answer),
         };
@@ -206,7 +241,7 @@ impl HttpApi {
                     if let Some(advice) = pool.advice(&address).await {
                         return Err(Answer::text(500, &advice));
                     }
-                    tokio::spawn(boxed(pool.clone().join(vec![address])));
+                    tokio::spawn(boxed(pool.clone().join(vec![address], Lookup::Once)));
                 }
                 Act::ForceLeave(name) => {
                     if let Some(ensemble) = ensemble {

@@ -15,6 +15,7 @@
 //! The [`bridge`] module lists its own invariants.
 
 mod acl_files;
+mod acl_warnings;
 mod agent;
 pub mod bridge;
 mod bridging;
@@ -23,6 +24,7 @@ mod centres;
 mod clock;
 pub mod config;
 mod consul_bridge;
+mod consul_maintenance;
 mod definitions;
 mod dispatcher;
 mod ensemble;

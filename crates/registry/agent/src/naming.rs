@@ -7,6 +7,7 @@ use crate::ports;
 use crate::recursors::Recursors;
 use crate::start::StartError;
 use base::boxed;
+use consul::acl::Rules;
 use dns::{NameServer, Transport};
 use std::io;
 use std::net::SocketAddr;
@@ -70,9 +71,20 @@ impl DnsServer {
         Ok(both)
     }
 
-    /// Resolves a query in the local datacenter. `None` if the message needs no response.
-    pub(crate) fn look_up(&self, transport: Transport, query: &[u8]) -> Option<Vec<u8>> {
-        self.0.host.with_registry(|registry, _, _| self.names().answer(registry, transport, query))
+    /// Resolves a query in the local datacenter, with the token that another datacenter has sent, or
+    /// else with this agent's token for DNS. `None` if the message needs no response.
+    pub(crate) fn look_up(
+        &self,
+        transport: Transport,
+        query: &[u8],
+        token: Option<&str>,
+    ) -> Option<Vec<u8>> {
+        self.0.host.act(|core, now, out| {
+            let (acl, mut names) = (&core.site().acl, self.names());
+            let rules = || Arc::clone(acl.rules_of(&acl.id(token.or(acl.dns_secret.as_deref()))));
+            names.restrict(acl.is_on().then(|| Arc::new(Readable(rules())) as _));
+            core.with_registry(now, out, |registry, _| names.answer(registry, transport, query))
+        })
     }
 
     fn names(&self) -> MutexGuard<'_, NameServer> {
@@ -91,8 +103,12 @@ impl DnsServer {
         match help {
             Help::Recursion => return recursors.resolve(by, query, answer).await,
             Help::Datacenter(name) => {
-                let query =
-                    Query { message: query.to_vec().into(), is_by_tcp: by == Transport::Tcp };
+                let acl = self.0.host.acl();
+                let query = Query {
+                    message: query.to_vec().into(),
+                    is_by_tcp: by == Transport::Tcp,
+                    token: Some(acl.effective(acl.dns_secret.as_deref()).to_owned()),
+                };
                 answer = self.0.centres.query(&name, query).await.unwrap_or(answer);
             }
             Help::Alias => {}
@@ -120,7 +136,7 @@ impl DnsServer {
     }
 
     async fn handle_datagram(&self, datagrams: &Arc<UdpSocket>, from: SocketAddr, query: &[u8]) {
-        let Some(mut answer) = self.look_up(Transport::Udp, query) else { return };
+        let Some(mut answer) = self.look_up(Transport::Udp, query, None) else { return };
         // A client that gets no response retries, so send errors can be ignored.
         if let Some(help) = self.help(&mut answer, query)
             && let Ok(seat) = Arc::clone(&self.0.away).try_acquire_owned()
@@ -161,7 +177,9 @@ impl DnsServer {
             let length = tokio::time::timeout(SILENCE_MAX, stream.read_u16()).await??;
             let mut query = vec![0; usize::from(length)];
             tokio::time::timeout(SILENCE_MAX, stream.read_exact(&mut query)).await??;
-            let Some(mut answer) = self.look_up(Transport::Tcp, &query) else { return Ok(()) };
+            let Some(mut answer) = self.look_up(Transport::Tcp, &query, None) else {
+                return Ok(());
+            };
             if let Some(help) = self.help(&mut answer, &query) {
                 answer = self.complete(help, Transport::Tcp, &query, answer).await;
             }
@@ -169,6 +187,16 @@ impl DnsServer {
             let framed = [&length.to_be_bytes()[..], &answer].concat();
             tokio::time::timeout(SILENCE_MAX, stream.write_all(&framed)).await??;
         }
+    }
+}
+
+/// Restricts DNS responses to the records that a token may read.
+#[derive(Debug)]
+struct Readable(Arc<Rules>);
+
+impl dns::Access for Readable {
+    fn allows(&self, node: &str, service: Option<&str>) -> bool {
+        self.0.sees(node, service)
     }
 }
 

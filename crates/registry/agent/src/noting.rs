@@ -130,7 +130,7 @@ async fn write(host: &Host, asked: Asked, body: &[u8]) -> Result<NotesResponse, 
     let weights = wanted
         .weights
         .map(|weights| Weights { passing: weights.passing, warning: weights.warning });
-    let note = Note { weights, is_disabled: wanted.disabled, text: wanted.text };
+    let note = Note { weights, is_disabled: wanted.disabled, text: wanted.text, service: None };
     let written = host.with_registry(|registry, now, out| {
         // Without a context, the write replaces all notes that this agent currently has.
         let context = context.unwrap_or_else(|| registry.notes(&subject).context);

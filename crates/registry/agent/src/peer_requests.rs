@@ -25,9 +25,10 @@ pub(crate) enum PeerRequest {
     #[n(0)]
     Keys(#[n(0)] Order),
     /// Applies a keyring command on all agents of the receiver's datacenter. The response is a
-    /// [`KeyringStatus`](crate::rotation::KeyringStatus).
+    /// [`KeyringStatus`](crate::rotation::KeyringStatus). The receiver checks the client's token,
+    /// which earlier releases do not send.
     #[n(1)]
-    AllKeys(#[n(0)] Order),
+    AllKeys(#[n(0)] Order, #[n(1)] Option<String>),
     /// Handles an HTTP request that a client sent to another agent. The response is a
     /// [`ForwardedResponse`](crate::centres::ForwardedResponse).
     #[n(2)]
@@ -66,6 +67,9 @@ pub(crate) struct Query {
     /// Whether the client used TCP, which allows a large response.
     #[n(1)]
     pub(crate) is_by_tcp: bool,
+    /// The token for DNS of the agent that the client asked. Earlier releases send none.
+    #[n(2)]
+    pub(crate) token: Option<String>,
 }
 
 /// A received request and the channel for its response.

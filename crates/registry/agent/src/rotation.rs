@@ -3,6 +3,8 @@
 use crate::centres::Datacenters;
 use crate::host::Host;
 use crate::peer_requests::{Letter, PeerRequest};
+use consul::Answer;
+use consul::acl::{Access, Resource};
 use keyring::Order;
 use minicbor::{Decode, Encode};
 use serde::Serialize;
@@ -35,6 +37,10 @@ pub(crate) struct KeyringStatus {
     #[n(6)]
     #[serde(skip)]
     failures: Vec<String>,
+    /// Why the datacenter has rejected the client's token.
+    #[n(7)]
+    #[serde(skip)]
+    denial: Option<String>,
 }
 
 /// Applies a keyring command in all datacenters. A command that would leave agents without a common
@@ -46,51 +52,84 @@ pub(crate) struct KeyringStatus {
 pub(crate) async fn rotate(
     centres: &Datacenters,
     order: Order,
-) -> Result<Vec<KeyringStatus>, String> {
+    token: &str,
+) -> Result<Vec<KeyringStatus>, Answer> {
     if let Order::Use(key) | Order::Remove(key) = &order {
-        let before = everywhere(centres, &Order::List).await?;
+        let before = everywhere(centres, &Order::List, token).await?;
         let lacks = |census: &&KeyringStatus| census.keys.get(key) != Some(&census.num_nodes);
         if matches!(order, Order::Use(_))
             && let Some(census) = before.iter().find(lacks)
         {
             let (has, of) = (census.keys.get(key).copied().unwrap_or(0), census.num_nodes);
             let datacenter = &census.datacenter;
-            return Err(format!(
+            return Err(failure(&format!(
                 "{has} of {of} agents in {datacenter:?} have this key: install it first"
-            ));
+            )));
         }
         if matches!(order, Order::Remove(_))
             && before.iter().any(|census| census.primary_keys.contains_key(key))
         {
-            return Err(
-                "agents still encrypt with this key: make another key the primary first".to_owned()
-            );
+            return Err(failure(
+                "agents still encrypt with this key: make another key the primary first",
+            ));
         }
     }
-    everywhere(centres, &order).await
+    everywhere(centres, &order, token).await
 }
 
-async fn everywhere(centres: &Datacenters, order: &Order) -> Result<Vec<KeyringStatus>, String> {
-    let mut all = vec![here(centres, order).await];
+/// Begins with the other datacenters, because they may reject the token.
+async fn everywhere(
+    centres: &Datacenters,
+    order: &Order,
+    token: &str,
+) -> Result<Vec<KeyringStatus>, Answer> {
+    let mut all = Vec::new();
     for datacenter in centres.others() {
-        let wish = PeerRequest::AllKeys(order.clone());
+        let wish = PeerRequest::AllKeys(order.clone(), Some(token.to_owned()));
         let answer = centres.ask(Some(&datacenter), wish, SITE_MAX).await;
         let census = answer.and_then(|answer| minicbor::decode(&answer).ok());
-        all.push(census.ok_or_else(|| format!("no agent in {datacenter:?} responds"))?);
+        let census: KeyringStatus =
+            census.ok_or_else(|| failure(&format!("no agent in {datacenter:?} responds")))?;
+        if let Some(denial) = &census.denial {
+            return Err(Answer::text(403, &format!("{denial} (datacenter {datacenter:?})")));
+        }
+        all.push(census);
     }
+    all.insert(0, here(centres, order).await);
     let failures: Vec<&str> =
         all.iter().flat_map(|census| &census.failures).map(String::as_str).collect();
     match failures.len() {
         0 => Ok(all),
         count => {
             let shown = failures[..count.min(SHOWN)].join("; ");
-            Err(format!("the operation failed on {count} agents, retry it: {shown}"))
+            Err(failure(&format!("the operation failed on {count} agents, retry it: {shown}")))
         }
     }
 }
 
+fn failure(why: &str) -> Answer {
+    Answer::text(500, why)
+}
+
+/// Applies the keyring command of a client in another datacenter.
+pub(crate) async fn for_others(
+    centres: &Datacenters,
+    order: &Order,
+    token: Option<&str>,
+) -> KeyringStatus {
+    let access = if *order == Order::List { Access::Read } else { Access::Write };
+    let check = |token| centres.site.acl().rules(Some(token))?.check(Resource::Keyring, access, "");
+    match token.map(check) {
+        Some(Err(answer)) => {
+            let denial = Some(String::from_utf8_lossy(&answer.body).into_owned());
+            KeyringStatus { denial, ..KeyringStatus::default() }
+        }
+        Some(Ok(())) | None => here(centres, order).await,
+    }
+}
+
 /// Applies a keyring command on all live agents of this datacenter.
-pub(crate) async fn here(centres: &Datacenters, order: &Order) -> KeyringStatus {
+async fn here(centres: &Datacenters, order: &Order) -> KeyringStatus {
     let site = &centres.site;
     let mut waiting = site.with_members(|swim| {
         let living = swim.members().filter(|seen| seen.state == State::Alive);

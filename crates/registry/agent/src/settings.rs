@@ -9,7 +9,6 @@ use crate::recursors::Recursors;
 use crate::start::{StartError, rng};
 use crate::{acl_files, consul_bridge, definitions};
 use agent_core::{Configuration, Registration};
-use consul::acl::{Access, Resource, Rules};
 use dns::NameServer;
 use registry::Health;
 use std::path::PathBuf;
@@ -36,6 +35,7 @@ impl Options {
         self.https_server()?;
         consul_bridge::client(&self.config.quorate.consul_bridge)?;
         crate::watches::validate(&self.config.watches)?;
+        self.ensemble_acl()?;
         match (&self.ensemble, self.bridges.first()) {
             (Some(name), _) => name
                 .parse::<quorate_client::ConnectString>()
@@ -57,12 +57,7 @@ impl Options {
         if acl.is_on() && self.keys.is_empty() && is_reachable {
             return Err(StartError::OpenGossip);
         }
-        let mut names = NameServer::new(self.dns_settings(), rng())?;
-        let secret = self.config.acl.dns_token.as_ref().map(|secret| &*secret.0);
-        if acl.is_on() {
-            let rules = acl.rules(secret).expect("the files define these tokens");
-            names.restrict(Arc::new(Readable(Arc::clone(rules))));
-        }
+        let names = NameServer::new(self.dns_settings(), rng())?;
         let configured = self.config.definitions.iter().map(|definition| Registration {
             origin: definition.origin.to_string(),
             is_service: definition.kind == DefinitionKind::Service,
@@ -81,6 +76,12 @@ impl Options {
             acl: Arc::new(acl),
         };
         Ok(Settings { core, names, recursors: Recursors::new(&self.config) })
+    }
+
+    pub(crate) fn ensemble_acl(&self) -> Result<Vec<quorate_client::Acl>, StartError> {
+        let entries = self.config.quorate.ensemble_acl.iter().map(|it| znode_acls::parse_entry(it));
+        let invalid = |why| StartError::Invalid(format!("quorate.ensemble_acl: {why}"));
+        entries.collect::<Result<_, _>>().map_err(invalid)
     }
 
     fn health(&self) -> Health {
@@ -148,15 +149,4 @@ impl Options {
 fn pem<'p>(files: impl Iterator<Item = &'p PathBuf>) -> Option<Store> {
     let files: Vec<String> = files.map(|file| file.display().to_string()).collect();
     (!files.is_empty()).then(|| Store { format: Some(Format::Pem), ..Store::at(files.join(",")) })
-}
-
-/// Restricts DNS responses to the records that a token may read.
-#[derive(Debug)]
-struct Readable(Arc<Rules>);
-
-impl dns::Access for Readable {
-    fn allows(&self, node: &str, service: Option<&str>) -> bool {
-        self.0.allows(Resource::Node, Access::Read, node)
-            && service.is_none_or(|name| self.0.allows(Resource::Service, Access::Read, name))
-    }
 }

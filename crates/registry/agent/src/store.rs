@@ -46,6 +46,11 @@ impl Store {
         }
     }
 
+    /// When this agent last saved its own records.
+    pub(crate) fn last_saved(&self) -> Option<std::time::SystemTime> {
+        fs::metadata(self.0.join(OWN)).ok()?.modified().ok()
+    }
+
     fn state(&self, name: &str) -> Option<State> {
         let (all, own) = (self.read(STATE, State::decode), self.read(OWN, State::decode));
         match (all, own) {

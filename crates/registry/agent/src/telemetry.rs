@@ -9,7 +9,7 @@ use swim::State;
 /// A metric: its name, its help text, whether it is a counter, and its value.
 struct Metric(&'static str, &'static str, bool, u64);
 
-fn figures(host: &Host) -> [Metric; 11] {
+fn figures(host: &Host) -> [Metric; 13] {
     let MessageCounts { messages, foreign } = host.message_counts();
     let (counters, local, [alive, suspect, dead, left]) = host.with_members(|swim| {
         let mut states = [0; 4];
@@ -24,7 +24,20 @@ fn figures(host: &Host) -> [Metric; 11] {
         (swim.counters(), swim.local_health(), states)
     });
     let partial = host.with_registry(|registry, _, _| registry.is_partial());
+    let access = host.act(|core, _, _| core.access_report());
     [
+        Metric(
+            "acl_inherited",
+            "1 while this agent denies by default only because its cluster does.",
+            false,
+            access.is_inherited.into(),
+        ),
+        Metric(
+            "acl_differing",
+            "Live agents whose ACL policies differ from this agent's.",
+            false,
+            access.differing.len() as u64,
+        ),
         Metric("members_alive", "Agents that are alive.", false, alive),
         Metric("members_suspect", "Agents that are suspected to have failed.", false, suspect),
         Metric("members_failed", "Agents that have failed.", false, dead),

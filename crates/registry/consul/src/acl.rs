@@ -23,12 +23,16 @@ use std::sync::Arc;
 pub struct Acl {
     /// The tokens, indexed by the SHA-256 hash of their secret. With hashes as keys, the duration
     /// of a lookup reveals nothing about the secrets.
-    tokens: SortedMap<[u8; 32], Token>,
+    tokens: SortedMap<TokenId, Token>,
     /// The token of requests without a secret. `None` if access control is off.
     anonymous: Option<Token>,
     allows_by_default: bool,
     /// The secret that is used for requests without one.
     pub default_secret: Option<String>,
+    /// The secret for DNS queries, if it differs from the default.
+    pub dns_secret: Option<String>,
+    /// The secret that limits what the bridges copy.
+    pub bridge_secret: Option<String>,
     /// Whether listing keys needs `list` access to the prefix, as with `enable_key_list_policy`.
     pub guards_key_lists: bool,
 }
@@ -38,7 +42,12 @@ struct Token {
     /// The names of its policies.
     policies: Vec<String>,
     rules: Arc<Rules>,
+    /// The same rules with the default policy `deny`.
+    denying: Arc<Rules>,
 }
+
+/// Identifies a token without revealing its secret.
+pub type TokenId = [u8; 32];
 
 impl Acl {
     /// Turns access control on. `allows_by_default` decides requests that no rule covers.
@@ -52,10 +61,11 @@ impl Acl {
     /// Adds a token with these named policies. If `secret` is `None`, the token is the anonymous
     /// token. Returns `false` if the token replaces another one with the same secret.
     pub fn add(&mut self, secret: Option<&str>, name: &str, policies: &[(&str, &Policy)]) -> bool {
-        let all = policies.iter().map(|(_, policy)| *policy);
-        let rules = Arc::new(Rules::new(name, all, self.allows_by_default));
+        let rules = |allows| Arc::new(Rules::new(name, policies.iter().map(|it| it.1), allows));
+        let denying = rules(false);
+        let rules = if self.allows_by_default { rules(true) } else { Arc::clone(&denying) };
         let policies = policies.iter().map(|(name, _)| (*name).to_owned()).collect();
-        let token = Token { policies, rules };
+        let token = Token { policies, rules, denying };
         match secret {
             Some(secret) => self.tokens.insert(Sha256::digest(secret).into(), token).is_none(),
             None => self.anonymous.replace(token).is_some(),
@@ -68,9 +78,75 @@ impl Acl {
         self.anonymous.is_some()
     }
 
+    /// Whether requests that no rule covers are denied.
+    #[must_use]
+    pub fn denies(&self) -> bool {
+        self.is_on() && !self.allows_by_default
+    }
+
+    /// The same tokens with access control on, and the default policy `deny`.
+    #[must_use]
+    pub fn denying(&self) -> Acl {
+        if !self.is_on() {
+            return Acl::new(false);
+        }
+        let mut acl = Acl { allows_by_default: false, ..self.clone() };
+        for token in acl.tokens.values_mut().chain(&mut acl.anonymous) {
+            token.rules = Arc::clone(&token.denying);
+        }
+        acl
+    }
+
+    /// A checksum of the settings that all agents should share. `None` if access control is off.
+    /// It covers only two bytes of each secret's hash, because other agents may show it to clients.
+    #[must_use]
+    pub fn checksum(&self) -> Option<String> {
+        let anonymous = &self.anonymous.as_ref()?.denying;
+        let mut hash = Sha256::new();
+        hash.update([u8::from(self.allows_by_default), u8::from(self.guards_key_lists)]);
+        hash.update(anonymous.text());
+        let is_shared = |token: &Token| ![RECOVERY, MANAGEMENT].contains(&token.rules.name());
+        for (id, token) in self.tokens.iter().filter(|(_, token)| is_shared(token)) {
+            hash.update(&id[..2]);
+            hash.update(token.denying.text());
+        }
+        Some(format!("{:08x}", u32::from_le_bytes(*hash.finalize().first_chunk()?)))
+    }
+
     /// The value of Consul's `default_policy`.
     pub(crate) fn default_policy(&self) -> &'static str {
-        if self.is_on() && !self.allows_by_default { "deny" } else { "allow" }
+        if self.denies() { "deny" } else { "allow" }
+    }
+
+    /// The secret that counts for a request with this one. Another agent that handles the request
+    /// must be given the result, or it would apply its own default token.
+    #[must_use]
+    pub fn effective<'a>(&'a self, secret: Option<&'a str>) -> &'a str {
+        let secret = secret.filter(|secret| !secret.is_empty());
+        secret.or(self.default_secret.as_deref()).unwrap_or(ANONYMOUS)
+    }
+
+    /// The id of the token that counts for a request with this secret.
+    #[must_use]
+    pub fn id(&self, secret: Option<&str>) -> TokenId {
+        Sha256::digest(self.effective(secret)).into()
+    }
+
+    /// What a token may do now. A token that is unknown, or has been revoked, may do nothing.
+    #[must_use]
+    pub fn rules_of(&self, id: &TokenId) -> &Arc<Rules> {
+        match &self.anonymous {
+            None => Rules::unrestricted(),
+            Some(anonymous) if *id == *Sha256::digest(ANONYMOUS) => &anonymous.rules,
+            Some(_) => self.tokens.get(id).map_or(Rules::nothing(), |token| &token.rules),
+        }
+    }
+
+    /// What the bridges may copy.
+    #[must_use]
+    pub fn bridge_rules(&self) -> &Arc<Rules> {
+        let secret = self.bridge_secret.as_deref();
+        secret.map_or(Rules::unrestricted(), |secret| self.rules_of(&self.id(Some(secret))))
     }
 
     /// What a request with this secret may do.
@@ -84,13 +160,12 @@ impl Acl {
 
     fn token(&self, secret: Option<&str>) -> Result<Option<&Token>, Refusal> {
         let Some(anonymous) = &self.anonymous else { return Ok(None) };
-        let secret = secret.filter(|secret| !secret.is_empty()).or(self.default_secret.as_deref());
-        let Some(secret) = secret.filter(|secret| *secret != ANONYMOUS) else {
+        if self.effective(secret) == ANONYMOUS {
             return Ok(Some(anonymous));
-        };
-        let digest: [u8; 32] = Sha256::digest(secret).into();
+        }
         // Use Consul's error text, because clients match on it.
-        self.tokens.get(&digest).map(Some).ok_or_else(|| Refusal::new(403, "ACL not found"))
+        let unknown = || Refusal::new(403, "ACL not found");
+        self.tokens.get(&self.id(secret)).map(Some).ok_or_else(unknown)
     }
 }
 
@@ -115,3 +190,7 @@ pub(crate) fn own_token(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Ref
 
 /// The name of the anonymous token. As in Consul, it also serves as that token's secret.
 pub const ANONYMOUS: &str = "anonymous";
+/// The name of the token that may operate one agent.
+pub const RECOVERY: &str = "agent_recovery";
+/// The name of the token with all permissions. Usually only some agents have it.
+pub const MANAGEMENT: &str = "initial_management";

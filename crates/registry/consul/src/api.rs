@@ -2,7 +2,7 @@
 //! JSON.
 
 use crate::absent;
-use crate::acl::{Access, Resource, Rules};
+use crate::acl::{ANONYMOUS, Access, Resource, Rules};
 use crate::cache::Cache;
 use crate::contract::{Act, Answer, Reply, Request};
 use crate::filter::{Effort, Field, Filter};
@@ -162,7 +162,7 @@ impl Api<'_> {
         set("X-Consul-Default-ACL-Policy", Cow::Borrowed(self.site.acl.default_policy()));
         set("X-Consul-Query-Backend", Cow::Borrowed("blocking-query"));
         // As in Consul, an anonymous client is not told that ACLs have filtered the result.
-        if call.is_filtered.get() && call.request.secret().is_some() {
+        if call.is_filtered.get() && call.request.secret().is_some_and(|it| it != ANONYMOUS) {
             set("X-Consul-Results-Filtered-By-ACLs", Cow::Borrowed("true"));
         }
         if call.options.cached {

@@ -1,5 +1,6 @@
 //! The types that the API exchanges with its host.
 
+use crate::acl::ANONYMOUS;
 use base::Time;
 use bytes::Bytes;
 use health::Definition;
@@ -47,6 +48,13 @@ impl<'a> Request<'a> {
             return Err(Answer::text(400, "the URL is not percent-encoded UTF-8"));
         };
         Ok(Request { method, path, query, body, token: None, until: None, is_operators: false })
+    }
+
+    /// The request as the agent of another datacenter handles it. That agent's default token is for
+    /// its own clients, so a forwarded request without a token is anonymous.
+    #[must_use]
+    pub fn forwarded(self, token: Option<&'a str>) -> Request<'a> {
+        Request { token: token.filter(|token| !token.is_empty()).or(Some(ANONYMOUS)), ..self }
     }
 
     /// The secret of the request's ACL token, if it has one.

@@ -6,12 +6,21 @@
 use crate::acl::Resource;
 use crate::api::{Api, Call};
 use crate::body::Fields;
-use crate::contract::{Act, Reply};
+use crate::contract::{Act, Reply, Request};
 use crate::definition;
 use crate::options::check_datacenter;
 use crate::provider::{allow, allow_change, check_meta, checks_of, service_fields};
 use crate::refusal::Refusal;
 use registry::model::{Check, Key, Node, Service, Value};
+
+/// The datacenter that a write to the catalog names in its body, as Consul's Go client does.
+#[must_use]
+pub fn datacenter_in_body(request: &Request<'_>) -> Option<String> {
+    if !matches!(&*request.path, "/v1/catalog/register" | "/v1/catalog/deregister") {
+        return None;
+    }
+    Fields::parse(request.body).ok()?.text("Datacenter").ok()
+}
 
 /// Registers a host, optionally with an instance and checks.
 pub(crate) fn register(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refusal> {
@@ -75,7 +84,7 @@ pub(crate) fn register(api: &mut Api<'_>, call: &Call<'_>) -> Result<Reply, Refu
     if name == api.site.name {
         api.registry.register(api.now, &records, api.out)?;
     } else {
-        api.registry.register_external(api.now, &records, api.out)?;
+        api.registry.register_elsewhere(api.now, records, api.out)?;
     }
     call.plain(&true)
 }

@@ -51,7 +51,9 @@ mod stored;
 pub use api::Api;
 pub use cache::Cache;
 pub use contract::{Act, Answer, Reply, Request};
+pub use external::datacenter_in_body;
 pub use filter::{Filter, Wrong};
+pub use options::no_path;
 pub use site::{GossipMember, Site};
 pub use stored::{Stored, Task, Wait, Which};
 

@@ -114,9 +114,17 @@ pub(crate) fn check_datacenter(name: &str, site: &Site) -> Result<(), Refusal> {
     if name.is_empty() || name == site.datacenter {
         return Ok(());
     }
-    let own = &site.datacenter;
-    let text = format!("No path to datacenter {name:?} from {own:?}");
-    Err(Refusal::new(500, text))
+    Err(unreachable(name, &site.datacenter))
+}
+
+/// The response to a request for another datacenter that cannot be reached.
+#[must_use]
+pub fn no_path(name: &str, own: &str) -> crate::Answer {
+    unreachable(name, own).answer()
+}
+
+fn unreachable(name: &str, own: &str) -> Refusal {
+    Refusal::new(500, format!("No path to datacenter {name:?} from {own:?}"))
 }
 
 fn check_default(name: &str, what: &str, value: &str) -> Result<(), Refusal> {

@@ -83,9 +83,10 @@ impl NameServer {
         Ok(NameServer { settings, zones, index: Index::default(), rng, access: None })
     }
 
-    /// Hides the records that `access` does not allow, as if they did not exist.
-    pub fn restrict(&mut self, access: Arc<dyn Access>) {
-        self.access = Some(access);
+    /// Hides the records that `access` does not allow, as if they did not exist. `None` hides
+    /// nothing.
+    pub fn restrict(&mut self, access: Option<Arc<dyn Access>>) {
+        self.access = access;
     }
 
     pub(crate) fn allows(&self, node: &str, service: Option<&str>) -> bool {

@@ -20,7 +20,7 @@ use crate::catalogue::Change;
 use crate::config::Health;
 use crate::contract::{Presence, Topic};
 use crate::model::{Key, Status};
-use crate::notes::{Mark, Subject};
+use crate::notes::{Marks, Subject};
 use crate::owner::ChangeKind;
 use base::Time;
 use claims::{Claim, Rivals};
@@ -45,7 +45,7 @@ pub(crate) struct Directory {
     vanished: SortedMap<Key, Vanished>,
     /// The effect (`Mark`) of operators' notes on services and instances. A service is listed under
     /// its lowercase name, with one mark for each spelling of the name that has notes.
-    marks: SortedMap<Subject, SortedMap<Subject, Mark>>,
+    marks: SortedMap<Subject, SortedMap<Subject, Marks>>,
     /// Checks that are not passing: status, host and ID.
     failing: SortedSet<(Status, EntryId)>,
     /// When each service must be re-evaluated.

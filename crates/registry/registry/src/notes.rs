@@ -52,6 +52,10 @@ pub struct Note {
     /// A human-readable comment.
     #[n(2)]
     pub text: String,
+    /// For a note on an instance, the lowercase name of the service that the instance had when the
+    /// note was written. The registry sets it. The note does not apply to another service.
+    #[n(3)]
+    pub service: Option<String>,
 }
 
 /// The current notes on a service or an instance.
@@ -76,12 +80,20 @@ impl Notes {
     }
 
     /// The notes' effect on query results. If concurrent notes disagree, the lowest weights win.
-    pub(crate) fn mark(&self) -> Mark {
-        let weights = self.notes.iter().filter_map(|note| note.weights);
-        let weights = weights.min_by_key(|weights| (weights.passing, weights.warning));
-        Mark { is_disabled: self.is_disabled(), weights }
+    pub(crate) fn marks(&self) -> Marks {
+        let mut marks = Marks::new();
+        for note in self.notes.iter().filter(|note| note.is_disabled || note.weights.is_some()) {
+            let mark: &mut Mark = marks.entry(note.service.clone()).or_default();
+            mark.is_disabled |= note.is_disabled;
+            let weights = mark.weights.into_iter().chain(note.weights);
+            mark.weights = weights.min_by_key(|weights| (weights.passing, weights.warning));
+        }
+        marks
     }
 }
+
+/// The effects of the notes on one subject, by the [service](Note::service) that they apply to.
+pub(crate) type Marks = SortedMap<Option<String>, Mark>;
 
 /// The effect of notes on query results.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

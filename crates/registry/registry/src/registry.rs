@@ -1,16 +1,18 @@
 //! One agent's registry: accepts registrations, replicates them, and answers queries.
 
 mod external;
+mod notes;
+mod overrides;
 
 use crate::catalogue::{Catalogue, Change};
-use crate::causality::{Actor, Context};
+use crate::causality::Actor;
 use crate::config::{Config, Health};
 use crate::contract::{Input, Output, Presence, Topic};
 use crate::directory::{Directory, Names, Nodes, Reason};
 use crate::limits::Refused;
 use crate::message;
 use crate::model::{Check, Key, OUTPUT_MAX, Status, Value};
-use crate::notes::{Behind, Note, NoteStore, Notes, Session, Subject};
+use crate::notes::{NoteStore, Subject};
 use crate::owner::ChangeKind;
 use crate::provider::{Provider, Write, ordinary};
 use crate::replica::Replica;
@@ -46,6 +48,8 @@ pub struct Registry {
     /// If this registry resumed from a saved state, the time at which that state was saved.
     saved: Option<WallTime>,
     shared: Shared,
+    /// The keys for [`Registry::apply_overrides`] to handle.
+    overridden: Vec<Key>,
     /// When to next look for shared records without a live holder. `is_tending_soon` is set if a
     /// change has triggered that search.
     next_tending: Option<Time>,
@@ -151,6 +155,7 @@ impl Registry {
             next_adoption,
             saved: None,
             shared: Shared::default(),
+            overridden: Vec::new(),
             next_tending: None,
             is_tending_soon: false,
             unreplicated: None,
@@ -199,6 +204,7 @@ impl Registry {
         let name = &replica.config().name;
         let writes = provider.register(replica.own(), records, |key| directory.rival(key, name))?;
         self.write(now, writes, out);
+        records.iter().for_each(|(key, _)| self.remove_hidden(now, key, out));
         Ok(())
     }
 
@@ -218,6 +224,7 @@ impl Registry {
             return Err(Refused::Unknown(key.to_string()));
         }
         let keys = self.directory.with_dependents(key);
+        self.clear_notes(now, &keys, out);
         let writes = self.provider.deregister(self.replica.own(), &keys);
         self.write(now, writes, out);
         Ok(())
@@ -303,72 +310,11 @@ impl Registry {
         for name in effects.pruned {
             topics.extend(self.enforce_prune(now, &name));
         }
+        self.overridden.append(&mut effects.overridden);
         if effects.is_reheld {
             self.plan_tending(now);
         }
         topics
-    }
-
-    /// Propagates changed notes on these subjects to the directory.
-    fn note_changes(&mut self, now: Time, shown: Vec<Subject>) -> Vec<Topic> {
-        let mut topics = Vec::new();
-        for subject in shown {
-            let mark = self.board.get(&subject).mark();
-            topics.extend(self.directory.mark(now, &subject, mark));
-            topics.push(Topic::Notes(subject));
-        }
-        topics
-    }
-
-    /// Adopts notes that would otherwise be lost with their owners.
-    fn adopt(&mut self, now: Time, out: &mut Vec<Output>) -> Vec<Topic> {
-        let writes = self.board.orphans(self.name(), self.replica.alive());
-        if writes.is_empty() {
-            return Vec::new();
-        }
-        let changes = self.replica.write(&writes, out);
-        self.take(now, changes)
-    }
-}
-
-/// Notes on services and instances.
-impl Registry {
-    /// The notes on a service or an instance. Pass the returned `context` back with the next write,
-    /// and record that context in the client's session with [`see`](Session::see).
-    #[must_use]
-    pub fn notes(&self, subject: &Subject) -> Notes {
-        self.board.get(subject)
-    }
-
-    /// Writes a note, and records the write in the session. The new note supersedes those notes on
-    /// the subject that the writer has seen.
-    ///
-    /// # Errors
-    /// If the note exceeds a limit, or this agent lags behind the session. In the latter case, try
-    /// another agent or retry shortly.
-    pub fn annotate(
-        &mut self,
-        now: Time,
-        subject: &Subject,
-        note: Note,
-        seen: &Context,
-        session: &mut Session,
-        out: &mut Vec<Output>,
-    ) -> Result<(), Refused> {
-        self.board.check(session)?;
-        let write = self.board.write(subject, note, seen, session)?;
-        self.write(now, vec![write], out);
-        session.wrote(subject, &self.board.get(subject).context);
-        Ok(())
-    }
-
-    /// Checks that this agent has seen everything that the session has. Call it before a query if
-    /// the client needs monotonic reads.
-    ///
-    /// # Errors
-    /// If this agent lags behind. Use another agent, or retry after the next [`Output::Knows`].
-    pub fn check(&self, session: &Session) -> Result<(), Behind> {
-        self.board.check(session)
     }
 }
 

@@ -1,5 +1,6 @@
 //! Shared records: records that belong to the cluster instead of to one agent. They are the
-//! external nodes with their services and checks, and the list of agents that were forced to leave.
+//! external nodes with their services and checks, the list of agents that were forced to leave, and
+//! requests to change the tags of an instance.
 //!
 //! Any agent may write a shared record. The agent appends a timestamp to the value, and stores the
 //! result among its own records. The write with the highest timestamp wins, and a removal is a
@@ -33,6 +34,10 @@ pub(crate) enum Marker {
     /// The agent with this name was forced to leave. The value is a [`Pruned`].
     #[n(17)]
     Pruned(#[n(0)] String),
+    /// A client wants the instance with this key to have other tags. The value is the list of tags,
+    /// or 0 once the instance's agent has handled the request.
+    #[n(18)]
+    Tags(#[n(0)] Key),
 }
 
 /// An operator's decision that an agent will not return.
@@ -50,7 +55,7 @@ pub(crate) struct Pruned {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Shared {
     /// The winning writes, by the encoded [`Key`] of an external record or by the encoded
-    /// [`Marker::Pruned`].
+    /// [`Marker::Pruned`] or [`Marker::Tags`].
     slots: SortedMap<Packed, Slot>,
     /// The number of external records that are not removed.
     live: usize,
@@ -78,6 +83,8 @@ pub(crate) struct Effects {
     pub(crate) records: Vec<Change>,
     /// Agents whose [`Pruned`] has changed.
     pub(crate) pruned: Vec<String>,
+    /// The keys on this agent's own node that a client has written through another agent.
+    pub(crate) overridden: Vec<Key>,
     /// Whether a write has lost or gained a holder.
     pub(crate) is_reheld: bool,
 }
@@ -88,7 +95,7 @@ impl Shared {
         let marker = minicbor::decode::<Marker>(&change.key).ok();
         let id = match &marker {
             Some(Marker::Removed(key)) => pack(key),
-            Some(Marker::Pruned(_)) | None => Arc::clone(&change.key),
+            Some(Marker::Pruned(_) | Marker::Tags(_)) | None => Arc::clone(&change.key),
         };
         if let Some(slot) = self.slots.get_mut(&id).filter(|slot| slot.key == change.key) {
             slot.holders.retain(|holder| *holder != change.owner);
@@ -108,7 +115,14 @@ impl Shared {
         let slot = Slot { stamp, key, value, is_marker: marker.is_some(), holders };
         effects.is_reheld = true;
         if self.merge(&id, slot, me) {
+            let written = match &marker {
+                Some(Marker::Tags(key)) => Some(key.clone()),
+                Some(Marker::Pruned(_) | Marker::Removed(_)) => None,
+                None => minicbor::decode(&id).ok(),
+            };
+            effects.overridden.extend(written.filter(|key| key.node() == me));
             match marker {
+                Some(Marker::Tags(_)) => {}
                 Some(Marker::Pruned(name)) => effects.pruned.push(name),
                 Some(Marker::Removed(_)) | None => effects.records.push(self.change(id)),
             }
@@ -168,6 +182,26 @@ impl Shared {
     pub(crate) fn prune(&self, name: &str, pruned: Pruned, clock: u64) -> Write {
         let key = pack(&Marker::Pruned(name.to_owned()));
         (Arc::clone(&key), Some(self.stamped(&key, &pack(&pruned), clock)), 0)
+    }
+
+    /// The write that asks the agent of an instance to change its tags.
+    pub(crate) fn set_tags(&self, key: Key, tags: &[String], clock: u64) -> Write {
+        let key = pack(&Marker::Tags(key));
+        (Arc::clone(&key), Some(self.stamped(&key, &pack(&tags), clock)), 0)
+    }
+
+    /// The requested tags of an instance, and the write that marks the request as handled. That
+    /// write has the lowest possible rank, so that it never supersedes a concurrent request.
+    pub(crate) fn take_tags(&self, key: Key) -> Option<(Vec<String>, Write)> {
+        let key = pack(&Marker::Tags(key));
+        let tags = minicbor::decode(&self.slots.get(&key)?.value).ok()?;
+        Some((tags, (Arc::clone(&key), Some(self.stamped(&key, &pack(&0_u8), 0)), 0)))
+    }
+
+    /// The external record with this key.
+    pub(crate) fn get(&self, key: &Key) -> Option<Value> {
+        let slot = self.slots.get(&pack(key)).filter(|slot| !slot.is_marker)?;
+        minicbor::decode(&slot.value).ok()
     }
 
     fn stamped(&self, id: &[u8], value: &[u8], clock: u64) -> Packed {

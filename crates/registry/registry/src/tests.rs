@@ -17,5 +17,6 @@ mod health;
 mod limits;
 mod network;
 mod notes;
+mod overrides;
 mod restarts;
 mod seeds;

@@ -39,6 +39,17 @@ const REVIVALS_MIN: u64 = 10;
 const FAREWELLS: usize = 3;
 
 impl Swim {
+    /// The addresses from [`Input::Join`](crate::Input::Join), except this member's own. Each comes
+    /// with whether a member has ever responded there.
+    pub fn seeds(&self) -> impl Iterator<Item = (SocketAddr, bool)> {
+        self.seeds.0.iter().map(|(address, seed)| (*address, seed.id.is_some()))
+    }
+
+    /// Stops contacting a seed address. A member at that address stays a member.
+    pub fn forget_seed(&mut self, address: SocketAddr) {
+        self.seeds.0.remove(&address);
+    }
+
     pub(crate) fn join(&mut self, now: Time, seeds: Vec<SocketAddr>, out: &mut Vec<Output>) {
         let mine = self.me().address;
         let seeds = seeds.into_iter().filter(|address| *address != mine);

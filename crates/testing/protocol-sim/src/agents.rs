@@ -3,22 +3,27 @@
 //! [`gossip`](crate::gossip) simulator, and clients reach them through Consul's API.
 //!
 //! A run injects faults for a minute, and then all agents must converge. After that, a second agent
-//! starts under a name that is in use, and an operator prunes a failed agent.
+//! starts under a name that is in use, and an operator prunes a failed agent. Last, two other
+//! datacenters with ACLs go through faults and changes of their configuration.
 //!
 //! | invariant | meaning |
 //! |---|---|
 //! | `guard` | no agent offers an instance whose own check it knows to be critical |
 //! | `restart` | a TTL check keeps its acknowledged status across a restart from disk |
 //! | `session.early` | a session ends only for a reason for which Consul would end it |
-//! | `session.late` | a session that is not renewed ends |
+//! | `session.late` | a session ends within the time that the manual states |
 //! | `convergence` | all agents list each running host with its address and its true health |
 //! | `external` | an external service exists everywhere until it is deregistered, and then nowhere |
 //! | `name` | the second agent with a name is refused, both report it, and no address changes |
 //! | `prune` | a pruned agent disappears everywhere, also for an agent that was down |
+//! | `access.read`, `access.forward` | no response has more than the caller's token may read |
+//! | `access.default` | all agents come to deny by default if one does |
+//! | `access.off` | ACLs can be turned off again |
 //!
 //! The ensemble is modelled as a map of sessions that every agent can always reach. The first host
-//! never crashes. Its agent is the reaper, which ends the sessions of absent agents.
+//! never crashes. Its agent is one of the reapers, which end the sessions of other agents.
 
+mod access;
 mod clients;
 mod process;
 mod run;

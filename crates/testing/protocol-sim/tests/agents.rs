@@ -18,12 +18,19 @@ fn some_seeds_pass() {
     run(0..4);
 }
 
+/// Agents that had turned `deny` on and off in a partition got the catalog from one that still denied.
+#[test]
+fn a_higher_epoch_from_a_partition_does_not_open_the_catalog() {
+    run(447..448);
+}
+
 /// More seeds: `quorate sim agents`.
 #[test]
 #[ignore = "long"]
 fn agents_survive_faults() {
     let all = run(0..24);
-    let Reached { restarts, guarded, external, ended, .. } = all;
+    let Reached { restarts, guarded, external, ended, inherited, .. } = all;
+    assert!(inherited > 1000, "{all}");
     assert!(restarts > 50 && guarded > 50 && external > 300 && ended > 100, "{all}");
 }
 

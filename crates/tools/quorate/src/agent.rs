@@ -9,7 +9,6 @@ pub(crate) use flags::with_consul_flags;
 
 use crate::serve::conclude;
 use agent::Keyring;
-use agent::config::Sources;
 use clap::{Args, Subcommand};
 use flags::Flags;
 use std::path::PathBuf;
@@ -46,11 +45,16 @@ enum Command {
     Ask(ask::Command),
     /// Generate a new encryption key for the --keys file
     Keygen,
-    /// Check Consul's configuration files without starting an agent
+    /// Check a configuration without starting an agent; takes the flags and environment of the start
+    #[command(arg_required_else_help = true)]
     Validate {
         /// JSON or HCL files, or directories with such files
-        #[arg(required = true, value_name = "PATH")]
+        #[arg(value_name = "PATH")]
         paths: Vec<PathBuf>,
+        #[command(flatten)]
+        flags: Box<Flags>,
+        #[command(flatten)]
+        log: process::LogFlags,
     },
 }
 
@@ -58,7 +62,7 @@ enum Command {
 pub(crate) fn run(arguments: Arguments) -> ExitCode {
     match arguments.command {
         None => process::serve(&arguments.flags, &arguments.log),
-        Some(Command::Validate { paths }) => conclude(validate(paths)),
+        Some(Command::Validate { paths, flags, .. }) => conclude(validate(paths, &flags)),
         Some(Command::Ask(command)) => conclude(ask::run(&command, &mut std::io::stdout().lock())),
         Some(Command::Keygen) => {
             let key =
@@ -68,8 +72,8 @@ pub(crate) fn run(arguments: Arguments) -> ExitCode {
     }
 }
 
-fn validate(paths: Vec<PathBuf>) -> Result<(), String> {
-    let (options, warnings) = Flags::default().options(&Sources::of_paths(paths))?;
+fn validate(paths: Vec<PathBuf>, flags: &Flags) -> Result<(), String> {
+    let (options, warnings) = flags.options(&flags.sources()?.with_paths(paths))?;
     warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
     options.validate().map_err(|error| error.to_string())?;
     println!("The configuration is valid.");

@@ -18,6 +18,8 @@ use std::time::Duration;
 pub struct Config {
     /// Whether `-dev` was given. Such an agent keeps no state on disk.
     pub dev: bool,
+    /// Whether the agent takes the place of a Consul server, which other datacenters may join.
+    pub server: bool,
     /// The node's name, unique in the datacenter.
     pub node_name: Option<String>,
     /// A UUID in lower case.
@@ -270,6 +272,10 @@ pub struct Quorate {
     pub ensemble_client_config: Option<PathBuf>,
     /// A file with identities for the ensemble.
     pub ensemble_auth_file: Option<PathBuf>,
+    /// The ACL entries for the agents' znodes, as `SCHEME:ID:PERMS`. The caller parses them.
+    pub ensemble_acl: Vec<String>,
+    /// The token that limits what the bridges copy.
+    pub bridge_token: Option<Secret>,
     /// A file with the gossip keys.
     pub keys_file: Option<PathBuf>,
     /// Whether the agent gossips with other datacenters.

@@ -99,19 +99,20 @@ impl<'a> Rules<'a> {
 
     fn acl(&mut self, config: &Config) {
         if config.acl.enabled.is_none() && config.acl.default_policy == Some(DefaultPolicy::Deny) {
-            // With this configuration, Consul's servers would still deny requests made through the
-            // agent. Quorate has no such servers.
-            let reason = "would deny nothing, because no server enforces ACLs: set acl.enabled";
+            let reason = "has no effect, and the agent would know no token: set acl.enabled";
             self.error("acl.default_policy", reason);
         } else if config.acl.enabled != Some(true) {
-            self.unused(&["acl.", "quorate.acl_"], "acl.enabled is not true on this agent");
+            self.unused(
+                &["acl.", "quorate.acl_", "quorate.bridge_token"],
+                "acl.enabled is not true on this agent",
+            );
         } else if config.acl.default_policy.is_none() {
             // The configuration of a Consul client agent often omits the default policy, because
             // the servers apply it.
             let name =
                 if self.field("acl.enabled").is_some() { "acl.enabled" } else { "acl_datacenter" };
-            let reason = "requests without a token are allowed: no server supplies a default \
-                          policy, so set acl.default_policy on each agent";
+            let reason = "requests without a token are allowed unless another agent denies them by \
+                          default: set acl.default_policy on each agent";
             self.warn(name, reason);
         }
     }

@@ -69,6 +69,13 @@ impl Sources {
         Sources { paths: paths.into_iter().map(Into::into).collect(), ..Sources::default() }
     }
 
+    /// Adds files and directories, as `-config-file` does.
+    #[must_use]
+    pub fn with_paths(mut self, paths: impl IntoIterator<Item = PathBuf>) -> Sources {
+        self.paths.extend(paths);
+        self
+    }
+
     /// Reads the files and merges all sources. Each call reads the files again.
     ///
     /// # Errors

@@ -51,9 +51,9 @@ fn outcome(text: &str) -> String {
 fn each_key_works_or_gives_one_message() {
     for (text, expected) in [
         ("server = false connect { enabled = false } ports { grpc = -1 } ui = true", ""),
-        ("server = true bootstrap_expect = 3", "server bootstrap_expect"),
+        ("server = true bootstrap_expect = 3", "bootstrap_expect"),
         ("connect { enabled = true ca_provider = \"x\" } connect { a = 1 }", "connect"),
-        ("server = true server = false", ""),
+        ("bootstrap = true bootstrap = false", ""),
         ("retry_join = [\"provider=aws tag_key=a\", \"b\"]", "retry_join"),
         ("enable_script_checks = true", "enable_script_checks"),
         ("acl { tokens { default = \"t\" } }", "acl.tokens.default"),

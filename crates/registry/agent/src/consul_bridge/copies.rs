@@ -7,6 +7,7 @@
 
 use crate::clock::wall_time;
 use base::Time;
+use consul::acl::{Access, Resource, Rules};
 use registry::model::{Check, Key, Node, Service, Status, Value, Weights};
 use registry::view::{Instance, Listed};
 use registry::{Output, Registry};
@@ -70,7 +71,8 @@ struct EntryPart {
 }
 
 impl Catalog {
-    pub(super) fn of_consul(entries: Vec<Entry>) -> Catalog {
+    /// The instances in Consul, without those of services that `rules` may not write.
+    pub(super) fn of_consul(entries: Vec<Entry>, rules: &Rules) -> Catalog {
         let mut catalog = Catalog::default();
         for Entry { node, service, checks } in entries {
             // Skip Consul's own servers and its service mesh proxies, which are of no use on the
@@ -100,16 +102,23 @@ impl Catalog {
                 },
                 status: statuses.max().unwrap_or(Status::Passing),
             };
-            catalog.add("consul", &node.node, service.id, copied);
+            let is_allowed = rules.allows(Resource::Service, Access::Write, &copied.service.name);
+            if is_allowed || copied.node.meta.contains_key(MARK) {
+                catalog.add("consul", &node.node, service.id, copied);
+            }
         }
         catalog
     }
 
-    pub(super) fn of_quorate(registry: &mut Registry) -> Catalog {
+    /// The instances in the registry, without those that `rules` may not read.
+    pub(super) fn of_quorate(registry: &mut Registry, rules: &Rules) -> Catalog {
         let mut catalog = Catalog::default();
         for name in registry.services().1.keys() {
             for Listed { instance, standing } in &registry.service(name).instances {
                 let Instance { node, id, service, .. } = &**instance;
+                if !node.node.meta.contains_key(MARK) && !rules.sees(&node.name, Some(name)) {
+                    continue;
+                }
                 let Service { name, tags, address, port, meta, weights, .. } = service.clone();
                 let status = match (node.node.meta.contains_key(MARK), standing.is_offered()) {
                     (true, _) => {
@@ -158,6 +167,16 @@ impl Catalog {
             (&mut self.offered, format!("{node}-{side}"))
         };
         instances.entry(node).or_default().insert(id, copied);
+    }
+
+    /// The node in Consul, and the names of the services, whose copies a change would remove from
+    /// the registry.
+    pub(super) fn originals<'a>(&'a self, change: &'a Change) -> Option<(&'a str, Vec<&'a str>)> {
+        let Change::Remove(node, id) = change else { return None };
+        let copies = self.copies.get(node)?.iter();
+        let removed = copies.filter(|(other, _)| id.as_ref().is_none_or(|id| id == *other));
+        let services = removed.map(|(_, copy)| &*copy.service.name).collect();
+        Some((node.strip_suffix("-consul").unwrap_or(node), services))
     }
 
     /// The writes that make this side's copies match the instances of `other`. New copies come first,

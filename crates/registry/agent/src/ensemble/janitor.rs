@@ -15,7 +15,7 @@ impl Ensemble {
     /// Campaigns for the janitor role and performs it, for as long as the agent runs. Also logs
     /// when the ensemble becomes unreachable or reachable again.
     pub(super) async fn clean(self) {
-        let mut is_lost = false;
+        let (mut is_lost, mut has_warned) = (false, false);
         loop {
             let done = match self.connected().await {
                 Ok(client) => {
@@ -28,6 +28,7 @@ impl Ensemble {
                     self.run_janitor(&client).await
                 }
                 Err(EnsembleError::Client(Error::Closed)) => return,
+                Err(error @ EnsembleError::Client(Error::NoAuth)) => Err(error),
                 Err(error) => {
                     if !std::mem::replace(&mut is_lost, true) {
                         tracing::warn!(
@@ -37,6 +38,10 @@ impl Ensemble {
                     Ok(())
                 }
             };
+            let is_denied = matches!(done, Err(EnsembleError::Client(Error::NoAuth)));
+            if is_denied && !std::mem::replace(&mut has_warned, true) {
+                tracing::error!(ensemble = self.0.servers, "{}", super::trouble::NOT_ADMITTED);
+            }
             if let Err(error) = done {
                 tracing::debug!(%error, "cleanup in the ensemble failed");
             }

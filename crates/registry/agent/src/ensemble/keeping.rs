@@ -4,7 +4,7 @@
 
 use super::operations::PIPELINE_MAX;
 use super::{Ensemble, EnsembleError, PAUSE};
-use agent_core::{SessionKeeper, Step, complaint};
+use agent_core::{REAPERS, SessionKeeper, Step, complaint};
 use consul::Which;
 use consul::kv::{Layout, Session};
 use quorate_client::{Client, Error, Mode, Transaction};
@@ -28,15 +28,37 @@ impl Ensemble {
     /// Creates this agent's presence znode and its parents.
     pub(super) async fn attend(&self, client: &Client) -> Result<(), EnsembleError> {
         self.make_folders(client, &[]).await?;
-        for (path, mode) in
-            [(self.0.layout.agents(), Mode::Persistent), (self.presence(client), Mode::Ephemeral)]
-        {
-            match client.create(&path, "").mode(mode).await {
+        for (path, data, mode) in [
+            (self.0.layout.agents(), String::new(), Mode::Persistent),
+            (self.presence(client), self.address(), Mode::Ephemeral),
+        ] {
+            match client.create(&path, data).mode(mode).await {
                 Ok(_) | Err(Error::NodeExists) => {}
                 Err(error) => return Err(error.into()),
             }
         }
         Ok(())
+    }
+
+    fn address(&self) -> String {
+        self.0.host.with_members(|swim| swim.me().address.to_string())
+    }
+
+    /// Whether an agent at another address is connected under this agent's name, such as the
+    /// original of a cloned host. Gossip notices that only once both have joined.
+    pub(super) async fn has_twin(&self) -> bool {
+        let Ok(client) = self.connected().await else { return false };
+        let (parent, own) = (self.0.layout.agents(), self.address());
+        for name in client.children(&parent).await.unwrap_or_default() {
+            if Layout::present(&name).as_ref() == Some(&self.0.me)
+                && let Ok((address, _)) = client.get(&format!("{parent}/{name}")).await
+                && !address.is_empty()
+                && address != own.as_bytes()
+            {
+                return true;
+            }
+        }
+        false
     }
 
     /// Performs the keeper's requests, for as long as the agent runs.
@@ -78,6 +100,7 @@ impl Ensemble {
         if !client.status().is_connected() {
             return Err(Error::Unreachable.into());
         }
+        self.prepare(&client).await?;
         let mut looks = Vec::new();
         for step in steps {
             match step {
@@ -104,7 +127,7 @@ impl Ensemble {
     }
 
     /// After each connection to the ensemble, creates this agent's presence znode, resumes the
-    /// agent's sessions, and campaigns to become the reaper.
+    /// agent's sessions, and campaigns to become a reaper.
     pub(super) async fn attend_and_reap(self) {
         loop {
             let Err(error) = self.serve_connection().await;
@@ -155,7 +178,7 @@ impl Ensemble {
             let session = self.adopt(&client, &id, session).await?;
             self.keeper().keep(host.now(), &id, &session);
         }
-        let guard = client.leadership(&self.0.layout.reaper()).take().await?;
+        let guard = client.semaphore(&self.0.layout.reapers(), REAPERS).take().await?;
         let mut sessions: SortedMap<String, Session> = SortedMap::new();
         loop {
             let (mut names, mut of_sessions) =

@@ -27,7 +27,11 @@ impl EnsembleError {
     pub(super) fn answer(&self, servers: &str) -> Answer {
         match self {
             EnsembleError::Denied(answer) => answer.clone(),
-            EnsembleError::Client(error @ (Error::NoAuth | Error::AuthFailed)) => {
+            EnsembleError::Client(Error::NoAuth) => Answer::text(
+                403,
+                &format!("Permission denied: the ensemble {servers}: {NOT_ADMITTED}"),
+            ),
+            EnsembleError::Client(error @ Error::AuthFailed) => {
                 Answer::text(403, &format!("Permission denied: the ensemble {servers}: {error}"))
             }
             EnsembleError::Client(error) if error.outcome_unknown() => {
@@ -43,3 +47,6 @@ impl EnsembleError {
         }
     }
 }
+
+pub(super) const NOT_ADMITTED: &str = "the ACLs of the znodes do not admit this agent: give it the \
+    login of the other agents, or list its login in their quorate.ensemble_acl";

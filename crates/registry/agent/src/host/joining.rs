@@ -1,39 +1,78 @@
 //! Joins other agents by address, and detects if Consul listens at such an address instead.
 
 use super::Host;
+use crate::options::Pool;
 use crate::ports::with_port;
 use base::boxed;
+use sorted::{SortedMap, SortedSet};
 use std::io;
 use std::net::SocketAddr;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use swim::Input;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{sleep, timeout};
 
+/// How often a name to join is resolved.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Lookup {
+    /// Until that succeeds.
+    Once,
+    /// For as long as the agent runs, because the hosts behind a name get replaced.
+    Repeatedly,
+}
+
 impl Host {
-    /// Resolves the addresses of other agents and joins them. Names that do not resolve yet are
-    /// retried.
-    pub(crate) async fn join(self, mut names: Vec<String>) {
-        while !names.is_empty() {
-            let (mut seeds, mut later) = (Vec::new(), Vec::new());
-            for name in names {
-                match self.resolve(&name).await {
-                    Ok(found) => seeds.extend(found),
-                    Err(error) => {
-                        tracing::warn!(name, %error, "cannot resolve the address of an agent to join yet");
-                        later.push(name);
+    /// Resolves the addresses of other agents and joins them. A name that stops resolving keeps its
+    /// last addresses.
+    pub(crate) async fn join(self, names: Vec<String>, lookup: Lookup) {
+        let (mut resolved, mut seeds) = (SortedMap::new(), SortedSet::new());
+        let mut failing = SortedSet::new();
+        loop {
+            for name in &names {
+                match self.resolve(name).await {
+                    Ok(found) => {
+                        resolved.insert(name, found);
+                        failing.remove(name);
                     }
+                    Err(error) if failing.insert(name) => {
+                        tracing::warn!(name, %error, "cannot resolve the address of an agent to join yet");
+                    }
+                    Err(_) => {}
                 }
             }
-            for seed in &seeds {
-                tokio::spawn(boxed(self.clone().diagnose(*seed)));
+            let old = std::mem::replace(&mut seeds, resolved.values().flatten().copied().collect());
+            self.replace_seeds(&old, &seeds);
+            let is_complete = names.iter().all(|name| resolved.contains_key(name));
+            if lookup == Lookup::Repeatedly {
+                self.0.is_resolving.store(!is_complete, Ordering::Release);
+            } else if is_complete {
+                return;
             }
-            self.tell(Input::Join(seeds));
-            names = later;
-            if !names.is_empty() {
+            for _ in 0..ROUNDS_WITH_PEERS {
                 sleep(LOOK_UP_AGAIN).await;
+                if !is_complete || self.with_members(swim::Swim::living) <= 1 {
+                    break;
+                }
             }
+        }
+    }
+
+    /// Whether this agent was told to join an address other than its own.
+    pub(crate) fn has_seeds(&self) -> bool {
+        self.0.is_resolving.load(Ordering::Acquire)
+            || self.with_members(|swim| swim.seeds().next().is_some())
+    }
+
+    fn replace_seeds(&self, old: &SortedSet<SocketAddr>, seeds: &SortedSet<SocketAddr>) {
+        let new: Vec<SocketAddr> = seeds.difference(old).copied().collect();
+        if !new.is_empty() {
+            self.tell(Input::Join(new.clone()));
+        }
+        self.act(|core, _, _| old.difference(seeds).for_each(|seed| core.forget_seed(*seed)));
+        for seed in new {
+            tokio::spawn(boxed(self.clone().diagnose(seed)));
         }
     }
 
@@ -47,18 +86,27 @@ impl Host {
         Ok(lookup_host(with_port(name, self.0.pool.port())).await?.collect())
     }
 
-    /// Waits until a seed has become a member, and logs a message if Consul turns out to listen at
-    /// the seed's address. Gossip keeps trying that address, because its host may migrate to
-    /// Quorate.
+    /// Waits until an agent responds at a seed's address, and logs why none does. Gossip keeps trying
+    /// the address even if Consul listens there, because its host may migrate to Quorate.
     async fn diagnose(self, seed: SocketAddr) {
-        let mut pause = Duration::from_secs(1);
+        let (mut pause, mut has_warned) = (Duration::from_secs(1), false);
         loop {
             sleep(pause).await;
-            if self.with_members(|swim| swim.members().any(|seen| seen.record.address == seed)) {
+            if !self.with_members(|swim| swim.seeds().any(|it| it == (seed, false))) {
                 return;
             }
             if is_consul(seed).await {
                 return tracing::error!("{}", advice(seed));
+            }
+            if pause > Duration::from_secs(1) && !std::mem::replace(&mut has_warned, true) {
+                let (what, needs) = match self.0.pool {
+                    Pool::Site => ("an agent", "the same datacenter"),
+                    Pool::Wide => ("another datacenter", "`server`, `quorate.wan` or --wan"),
+                };
+                tracing::warn!(
+                    "cannot join {what} at {seed} yet, and keeps trying: an agent must run there, \
+                     with {needs} and the same gossip key"
+                );
             }
             pause = DIAGNOSE_MAX.min(pause * 2);
         }
@@ -88,6 +136,8 @@ async fn is_consul(address: SocketAddr) -> bool {
 }
 
 const LOOK_UP_AGAIN: Duration = Duration::from_secs(5);
+/// An agent that has peers resolves names this many times less often.
+const ROUNDS_WITH_PEERS: u32 = 6;
 const PROBE_MAX: Duration = Duration::from_secs(1);
 /// The longest interval between two attempts to find out why a seed is not a member.
 const DIAGNOSE_MAX: Duration = Duration::from_secs(300);

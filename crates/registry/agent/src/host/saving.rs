@@ -14,12 +14,26 @@ pub(crate) enum Urgency {
 }
 
 impl Host {
+    /// Call it before the services are registered, so that they are never offered.
+    pub(super) fn take_over_maintenance(&self, options: &crate::Options) {
+        let Some((store, consuls)) = self.0.store.as_ref().zip(options.config.data_dir.as_ref())
+        else {
+            return;
+        };
+        let records = crate::consul_maintenance::read(consuls, &options.name, store.last_saved());
+        if let Err(error) = self.with_registry(|it, now, out| it.register(now, &records, out)) {
+            tracing::error!(%error, "cannot keep the maintenance mode that was enabled in Consul");
+        }
+    }
+
     /// Periodically saves the registry's state if it has changed.
     pub(super) async fn keep(self) {
         let mut saved = None;
         while self.0.store.is_some() {
             tokio::time::sleep(SAVE_EVERY).await;
             let hash = self.with_registry(|registry, _, _| registry.hash());
+            // The catalog must not be on disk without the default policy that protects it.
+            self.save_own(Urgency::Everything).await;
             if saved != Some(hash) && self.save().await {
                 saved = Some(hash);
             }

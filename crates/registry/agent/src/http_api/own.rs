@@ -60,6 +60,7 @@ impl HttpApi {
         if request.path != KEYRING {
             return Ok(());
         }
+        self.require_known_policy()?;
         let access = if request.method == "GET" { Access::Read } else { Access::Write };
         self.rules(request)?.check(Resource::Keyring, access, "")
     }
@@ -88,8 +89,9 @@ impl HttpApi {
             return Err(Answer::text(500, "no agent with WAN access responds"));
         }
         let is_asked = order == Order::List;
-        let censuses = rotation::rotate(&self.0.centres, order).await;
-        let censuses = censuses.map_err(|why| Answer::text(500, &why))?;
+        let acl = self.0.host.acl();
+        let censuses =
+            rotation::rotate(&self.0.centres, order, acl.effective(request.secret())).await?;
         Ok(if is_asked { json(&censuses) } else { Answer::text(200, "") })
     }
 }

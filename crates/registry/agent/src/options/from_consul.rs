@@ -23,7 +23,8 @@ impl Options {
         let any = if config.dev { loopback } else { Ipv4Addr::UNSPECIFIED.into() };
         let ip = config.serf_lan.or(config.bind_addr).unwrap_or(any);
         let port = number(config.ports.serf_lan, Some(Pool::Site.port())).unwrap_or_default();
-        let is_gateway = config.quorate.wan.unwrap_or(!config.retry_join_wan.is_empty());
+        let is_gateway =
+            config.quorate.wan.unwrap_or(config.server || !config.retry_join_wan.is_empty());
         let wide_port =
             number(config.ports.serf_wan, Some(Pool::Wide.port())).filter(|_| is_gateway);
         let bridge =

@@ -70,6 +70,33 @@ impl Rules {
         &ALL
     }
 
+    /// Rules that allow nothing.
+    pub(super) fn nothing() -> &'static Arc<Rules> {
+        static NONE: LazyLock<Arc<Rules>> =
+            LazyLock::new(|| Arc::new(Rules::new("", [].into_iter(), false)));
+        &NONE
+    }
+
+    /// The rules in a form that every release must keep, because agents compare its checksum.
+    pub(super) fn text(&self) -> String {
+        let rules = self.tables.iter().zip(RESOURCES).flat_map(|(table, (kind, _))| {
+            let exact = table.exact.iter().map(|(name, access)| ("", name, access));
+            let prefixes = table.prefixes.iter().map(|(name, access)| ("_prefix", name, access));
+            let line = move |(scope, name, access): (&str, &String, &Access)| {
+                format!("{kind}{scope} {name} {}\n", *access as u8)
+            };
+            exact.chain(prefixes).map(line)
+        });
+        rules.collect()
+    }
+
+    /// Whether the token may see a node, or an instance of a service on that node.
+    #[must_use]
+    pub fn sees(&self, node: &str, service: Option<&str>) -> bool {
+        self.allows(Resource::Node, Access::Read, node)
+            && service.is_none_or(|name| self.allows(Resource::Service, Access::Read, name))
+    }
+
     /// Whether the token has this access to the resource with this name.
     #[must_use]
     pub fn allows(&self, resource: Resource, access: Access, name: &str) -> bool {

@@ -3,14 +3,15 @@
 //! ```text
 //! ROOT/keys/config+/db+/url    the key `config/db/url`
 //! ROOT/sessions/ID             a session
-//! ROOT/agents/AGENT@NUMBER     ephemeral: this agent is connected; one znode for each connection
+//! ROOT/agents/AGENT@NUMBER     ephemeral: the gossip address of an agent, for each of its connections
 //! ROOT/held/ID/KEY             a key that this session has locked; stays until it is released
 //! ROOT/delays/KEY              the key's lock delay, counted from this znode's last write
 //! ROOT/marks/NUMBER            written whenever a key that hashes to this number is deleted
 //! ROOT/marks/folders           written before a directory of keys is created
 //! ROOT/clock                   written to learn the ensemble's time
 //! ROOT/janitor                 the election of the agent that cleans up after other agents
-//! ROOT/reaper                  the election of the agent that ends the sessions of absent agents
+//! ROOT/reapers                 the semaphore of the agents that end the sessions of other agents
+//! ROOT/policy/DATACENTER       a counter that is odd while the datacenter denies requests by default
 //! ```
 //!
 //! A znode that is deleted and recreated restarts at version 0. The version alone therefore does
@@ -34,6 +35,12 @@ pub(crate) enum Child {
 }
 
 impl Layout {
+    /// The children that agents create in the root. Earlier releases elect a single `reaper`.
+    pub const CHILDREN: &[&str] = &[
+        "keys", "sessions", "agents", "held", "delays", "marks", "clock", "janitor", "reaper",
+        "reapers", "bridges", "policy",
+    ];
+
     /// The layout below `root`, which must start with a slash and must not end with one.
     #[must_use]
     pub fn new(root: &str) -> Layout {
@@ -173,6 +180,12 @@ impl Layout {
         format!("{}/clock", self.root)
     }
 
+    /// The znode with the epoch of a datacenter's default ACL policy.
+    #[must_use]
+    pub fn default_policy(&self, datacenter: &str) -> String {
+        format!("{}/policy/{}", self.root, escape(datacenter))
+    }
+
     /// The parent of the znodes that show which agents are connected. It is not part of
     /// [`base`](Layout::base), because it is missing in a layout that the previous release created.
     #[must_use]
@@ -192,10 +205,10 @@ impl Layout {
         unescape(name.rsplit_once('@')?.0)
     }
 
-    /// The path of the reaper election.
+    /// The path of the reapers' semaphore.
     #[must_use]
-    pub fn reaper(&self) -> String {
-        format!("{}/reaper", self.root)
+    pub fn reapers(&self) -> String {
+        format!("{}/reapers", self.root)
     }
 
     /// The path of the janitor election.

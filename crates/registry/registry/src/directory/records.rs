@@ -6,7 +6,7 @@ use super::host::{Entry, Host};
 use super::{Directory, Vanished, folded};
 use crate::contract::{Presence, Topic};
 use crate::model::{Key, Service, Status, Value};
-use crate::notes::{Mark, Subject};
+use crate::notes::{Mark, Marks, Subject};
 use base::Time;
 use sorted::SortedMap;
 use std::sync::Arc;
@@ -19,6 +19,11 @@ impl Directory {
             Key::Service(_, id) => host.instances.get(&**id).map(|entry| &entry.claim),
             Key::Check(_, id) => host.checks.get(&**id).map(|entry| &entry.claim),
         }
+    }
+
+    /// Whether the record with this key belongs to the agent of the key's node.
+    pub(crate) fn is_owned_by_its_host(&self, key: &Key) -> bool {
+        self.claim(key).is_some_and(|claim| *claim.owner == *key.node())
     }
 
     fn claim_mut(&mut self, key: &Key) -> Option<&mut Claim> {
@@ -117,20 +122,20 @@ impl Directory {
     }
 
     /// Applies a change in the operators' notes on a service or an instance.
-    pub(crate) fn mark(&mut self, now: Time, subject: &Subject, mark: Mark) -> Vec<Topic> {
+    pub(crate) fn mark(&mut self, now: Time, subject: &Subject, new: Marks) -> Vec<Topic> {
         let lowercase = match subject {
             Subject::Service(name) => Subject::Service(folded(name).into_owned()),
             Subject::Instance(..) => subject.clone(),
         };
         let marks = self.marks.entry(lowercase.clone()).or_default();
-        let old = match mark == Mark::default() {
+        let old = match new.is_empty() {
             true => marks.remove(subject),
-            false => marks.insert(subject.clone(), mark),
+            false => marks.insert(subject.clone(), new.clone()),
         };
         if marks.is_empty() {
             self.marks.remove(&lowercase);
         }
-        if old.unwrap_or_default() == mark {
+        if old.unwrap_or_default() == new {
             return Vec::new();
         }
         let places: Vec<EntryId> = match &lowercase {
@@ -162,8 +167,9 @@ impl Directory {
         }
         let own = Subject::Instance(place.node.to_string(), place.id.to_string());
         let marks = [own, Subject::Service(service.to_owned())].map(|it| self.marks.get(&it));
-        let marks = marks.into_iter().flatten().flat_map(SortedMap::values);
-        marks.fold(Mark::default(), |all, mark| Mark {
+        let marks = marks.into_iter().flatten().flat_map(SortedMap::values).flatten();
+        let marks = marks.filter(|(of, _)| of.as_ref().is_none_or(|of| of == service));
+        marks.fold(Mark::default(), |all, (_, mark)| Mark {
             is_disabled: all.is_disabled || mark.is_disabled,
             weights: all.weights.or(mark.weights),
         })

@@ -69,6 +69,13 @@ impl Registry {
     /// Deregisters an external record and the external records that depend on it, whichever agent
     /// registered them. Returns whether there was any.
     pub fn deregister_external(&mut self, now: Time, key: &Key, out: &mut Vec<Output>) -> bool {
+        let mut keys = self.directory.with_dependents(key);
+        keys.retain(|key| self.shared.has(key));
+        self.clear_notes(now, &keys, out);
+        self.remove_external(now, key, out)
+    }
+
+    pub(super) fn remove_external(&mut self, now: Time, key: &Key, out: &mut Vec<Output>) -> bool {
         let keys = self.directory.with_dependents(key).into_iter();
         let keys = keys.filter(|key| self.shared.has(key));
         let writes: Vec<Write> = keys.map(|key| self.shared.remove(key, self.clock(now))).collect();
@@ -133,7 +140,7 @@ impl Registry {
         !self.replica.alive().is_empty() && self.unreplicated.is_some_and(|until| now < until)
     }
 
-    fn write_shared(&mut self, now: Time, writes: Vec<Write>, out: &mut Vec<Output>) {
+    pub(super) fn write_shared(&mut self, now: Time, writes: Vec<Write>, out: &mut Vec<Output>) {
         if !writes.is_empty() {
             self.unreplicated = Some(now + REPLICATION_MAX);
         }
@@ -185,10 +192,11 @@ impl Registry {
         // Purging a pruned agent changes the state without an input to the replica, so report the
         // new hash here.
         self.replica.report_hash(out);
+        self.apply_overrides(now, out);
     }
 
     /// Milliseconds since 1970, derived from the generation with which this agent started.
-    fn clock(&self, now: Time) -> u64 {
+    pub(super) fn clock(&self, now: Time) -> u64 {
         let (at, generation) = self.started;
         generation.saturating_add(u64::try_from(now.since(at).as_millis()).unwrap_or(0))
     }

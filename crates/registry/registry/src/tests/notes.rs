@@ -115,6 +115,28 @@ fn disabled_instance_is_not_offered_until_enabled() {
 }
 
 #[test]
+fn note_ends_with_its_instance() {
+    let subject = Subject::Instance("agent-0".into(), "a".into());
+    let off = Note { is_disabled: true, ..Note::default() };
+    // The agent that deregisters the instance has not seen a concurrent note.
+    for (is_concurrent, service) in [(false, "web"), (true, "mail")] {
+        let mut network = Network::new(2, 3);
+        let first = instance("agent-0", "a", "web");
+        network.register(0, std::slice::from_ref(&first));
+        network.settle(MINUTE);
+        write(&mut network, 1, &subject, off.clone(), &Context::default());
+        network.run(SECOND * u32::from(!is_concurrent));
+        network.deregister(0, &first.0);
+        network.register(0, &[instance("agent-0", "a", service)]);
+        network.settle(MINUTE);
+        for agent in 0..2 {
+            assert_eq!(network.offered(agent, service), ["a"]);
+            assert!(!network.agent(agent).notes(&subject).is_disabled());
+        }
+    }
+}
+
+#[test]
 fn weights_in_notes_override_the_providers() {
     let mut network = Network::new(2, 3);
     network.register(0, &[instance("agent-0", "a", "web"), instance("agent-0", "b", "web")]);

@@ -6,18 +6,20 @@ use agent_core::{
     AgentCore, Configuration, Output, Registration, Saved, SessionKeeper, Setup, Versions,
 };
 use base::{Machine, Time, WallTime};
+use consul::acl::Acl;
 use consul::{Answer, Reply, Request};
 use health::{Finding, RunId};
 use registry::model::Status;
 use registry::{Note, Notes, Registry, State, Subject};
 use sorted::{SortedMap, StableSort};
+use std::sync::Arc;
 use swim::{Input, Swim};
 use trace::view::{Fields, list};
 
 /// A running agent.
 #[derive(Debug)]
 pub struct AgentProcess {
-    core: AgentCore,
+    pub(super) core: AgentCore,
     pub(super) keeper: SessionKeeper,
     /// The time on the host's clock when the agent started. The agent's own clock counts from here.
     origin: Time,
@@ -36,6 +38,15 @@ pub struct Disk {
     own: Saved,
     /// The whole registry, which is saved less often.
     all: Option<State>,
+    /// The access control in the agent's configuration.
+    pub(super) acl: Arc<Acl>,
+}
+
+impl Disk {
+    /// An empty data directory, and a configuration with this access control.
+    pub(super) fn with(acl: Arc<Acl>) -> Disk {
+        Disk { acl, ..Disk::default() }
+    }
 }
 
 impl Gossiper for AgentProcess {
@@ -63,19 +74,14 @@ impl Gossiper for AgentProcess {
             registry: registry::Config::new(name, wall + u64::from(host.life)),
             address: address(at),
             tags: SortedMap::new(),
-            datacenter: "dc1".to_owned(),
+            datacenter: swarm.config.cluster.to_string(),
             id: String::new(),
         };
         let core = AgentCore::new(setup, saved, WallTime(wall.cast_signed()), swarm.rng.fork());
         let (keeper, origin) = (SessionKeeper::new(name.clone()), host.clock.local(swarm.now));
         let (pending, runs, saved) = (Vec::new(), Vec::new(), Versions::default());
         host.launch(AgentProcess { core, keeper, origin, pending, runs, disk, saved });
-        let web = Registration { origin: String::new(), is_service: true, body: WEB.to_owned() };
-        let files = Configuration { definitions: vec![web], ..Configuration::default() };
-        act(swarm, at, |agent, now, out| {
-            agent.core.configure(now, &files, out).expect("the definition is valid");
-            agent.save_own(now);
-        });
+        act(swarm, at, |agent, now, out| agent.configure(now, Arc::clone(&agent.disk.acl), out));
         swarm.give(at, Input::Join([0, 1].map(address).into()));
     }
 
@@ -115,6 +121,15 @@ impl Machine for AgentProcess {
 }
 
 impl AgentProcess {
+    /// Applies the configuration files, which have this access control.
+    pub(super) fn configure(&mut self, now: Time, acl: Arc<Acl>, out: &mut Vec<Output>) {
+        let web = Registration { origin: String::new(), is_service: true, body: WEB.to_owned() };
+        self.disk.acl = Arc::clone(&acl);
+        let files = Configuration { definitions: vec![web], acl, ..Configuration::default() };
+        self.core.configure(now, &files, out).expect("the definition is valid");
+        self.save_own(now);
+    }
+
     fn perform(&mut self, outputs: Vec<Output>) {
         for output in outputs {
             match output {
@@ -193,8 +208,16 @@ pub fn ask(
     body: &str,
 ) -> Option<Answer> {
     let request = Request::new(method, target, body.as_bytes()).expect("the target is valid");
+    send(swarm, at, &request)
+}
+
+pub(super) fn send(
+    swarm: &mut Swarm<AgentProcess>,
+    at: usize,
+    request: &Request<'_>,
+) -> Option<Answer> {
     act(swarm, at, |agent, now, out| {
-        let reply = agent.core.answer(now, &request, &mut Vec::new(), out);
+        let reply = agent.core.answer(now, request, &mut Vec::new(), out);
         if agent.saved != (Versions { local: agent.saved.local, ..agent.core.versions() }) {
             agent.save_own(now);
         }

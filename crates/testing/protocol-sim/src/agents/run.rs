@@ -1,6 +1,7 @@
 //! One seeded run. Faults are injected, and the agents must converge. Then an agent starts under a
 //! duplicate name, and a failed agent is pruned.
 
+use super::access::Datacenters;
 use super::clients::{Clients, query};
 use super::process::{AgentProcess, ask};
 use super::sessions::Ensemble;
@@ -35,19 +36,22 @@ pub struct Reached {
     pub sessions: u64,
     /// The number of sessions that an agent has ended.
     pub ended: u64,
+    /// How often a client met an agent that denied only because its cluster does.
+    pub inherited: u64,
 }
 
 impl sim_kit::Counts for Reached {
     fn add(&mut self, other: &Reached) {
-        sim_kit::add_fields!(self, other: runs faults restarts guarded external sessions ended);
+        sim_kit::add_fields!(self, other: runs faults restarts guarded external sessions ended inherited);
     }
 }
 
 impl fmt::Display for Reached {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Reached { faults, restarts, guarded, external, sessions, ended, .. } = self;
+        let Reached { faults, restarts, guarded, external, sessions, ended, inherited, .. } = self;
         write!(f, "faults {faults}, restarts from disk {restarts}, guarded results {guarded}, ")?;
-        write!(f, "external services {external}, sessions {sessions}, of which ended {ended}")
+        write!(f, "external services {external}, sessions {sessions}, of which ended {ended}, ")?;
+        write!(f, "inherited defaults {inherited}")
     }
 }
 
@@ -68,12 +72,15 @@ pub fn simulate(mut input: sim_kit::Run) -> Report {
     let (ensemble, reached, next_tick) = (Ensemble::default(), Reached::default(), swarm.now);
     let mut run = Run { rng, swarm, clients, ensemble, starts, next_tick, has_load: true, reached };
     let violation = run.all(&mut input).err();
-    let Run { swarm, clients, ensemble, reached, .. } = run;
+    let Run { mut rng, swarm, clients, ensemble, reached, .. } = run;
+    let mut datacenters = Datacenters::new(rng.next_u64(), swarm.trace);
+    let violation = violation.or_else(|| datacenters.run().err());
+    let Datacenters { east, inherited, .. } = datacenters;
     let (guarded, external) = (clients.guarded, clients.external());
     let (sessions, ended) = (ensemble.created, ensemble.ended);
-    input.trace = swarm.trace;
-    let reached = Reached { runs: 1, guarded, external, sessions, ended, ..reached };
-    input.report(swarm.now, swarm.hash, violation, reached)
+    input.trace = east.trace;
+    let reached = Reached { runs: 1, guarded, external, sessions, ended, inherited, ..reached };
+    input.report(swarm.now + east.now.since(Time::ZERO), swarm.hash ^ east.hash, violation, reached)
 }
 
 struct Run {
@@ -106,7 +113,6 @@ impl Run {
         self.pass(LASTS_MAX + 2 * SECOND)?;
         self.swarm.net = PacketNet::default();
         self.within("convergence", 90, |run| run.clients.difference(&mut run.swarm))?;
-        self.within("session.late", 40, |run| run.ensemble.overdue(run.swarm.now))?;
         self.duplicate()?;
         self.prune()
     }

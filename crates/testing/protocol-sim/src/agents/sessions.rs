@@ -4,7 +4,7 @@
 use super::clients::query;
 use super::process::{AgentProcess, act};
 use crate::gossip::Swarm;
-use agent_core::Step;
+use agent_core::{REAPERS, Step};
 use base::{Rng, Time};
 use consul::kv::Session;
 use registry::model::Status;
@@ -96,7 +96,9 @@ impl Ensemble {
         let present = self.seen.iter().filter(|(_, seen)| now.since(**seen) < GRACE);
         let present: SortedSet<String> = present.map(|(name, _)| name.clone()).collect();
         let all = self.sessions.iter().map(|(id, it)| (id.clone(), it.session.clone())).collect();
-        act(swarm, 0, |agent, now, _| agent.keeper.survey(now, &all, &present));
+        for reaper in 0..REAPERS as usize {
+            act(swarm, reaper, |agent, now, _| agent.keeper.survey(now, &all, &present));
+        }
         for at in 0..swarm.hosts.len() {
             let is_ready = query(swarm, at, |registry| !registry.is_partial()) == Some(true);
             let resumes = is_ready && !swarm.member(at).is_name_taken();
@@ -112,7 +114,7 @@ impl Ensemble {
             });
             performed.transpose()?;
         }
-        Ok(())
+        self.overdue(now).map_or(Ok(()), |session| Err(Violation::new("session.late", session)))
     }
 
     /// Returns the id of the session that the request is about.
@@ -134,13 +136,13 @@ impl Ensemble {
         Ok(id)
     }
 
-    /// Describes a session that should have ended long ago, if there is one.
-    pub(super) fn overdue(&self, now: Time) -> Option<String> {
+    /// Describes a session that should have ended, if there is one.
+    fn overdue(&self, now: Time) -> Option<String> {
         let is_absent =
-            |agent| self.seen.get(agent).is_none_or(|seen| now.since(*seen) > GRACE * 2);
+            |agent| self.seen.get(agent).is_none_or(|seen| now.since(*seen) > GRACE + TICKS);
         let overdue = self.sessions.values().find(|Stored { session, renewed, .. }| {
             let needs_agent = session.node_checks.iter().any(|check| check == "serfHealth");
-            session.patience().is_some_and(|it| *renewed + it < now)
+            session.patience().is_some_and(|it| *renewed + it + TICKS < now)
                 || (needs_agent && is_absent(&session.agent))
         });
         overdue.map(|stored| format!("{stored:?}"))
@@ -149,3 +151,6 @@ impl Ensemble {
 
 /// How long the ensemble counts an agent as connected after its last contact.
 const GRACE: Duration = Duration::from_secs(20);
+/// The keepers run once a second. They need one tick to see a session, one to see its last renewal,
+/// and one to end it.
+const TICKS: Duration = Duration::from_secs(3);

@@ -125,7 +125,7 @@ impl Agents {
 
     fn set_weight(&mut self, agent: usize, weight: u16) -> Option<String> {
         let weights = Some(Weights { passing: weight, warning: 1 });
-        let note = Note { weights, is_disabled: false, text: format!("weight {weight}") };
+        let note = Note { weights, text: format!("weight {weight}"), ..Note::default() };
         annotate(&mut self.swarm, agent, note).map(|()| "ok".to_owned())
     }
 }

@@ -12,7 +12,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 /// Quorate's own flags. They override Consul's flags and files.
-#[derive(Debug, Default, Args)]
+#[derive(Debug, Args)]
 pub(super) struct Flags {
     /// Node name of this agent, which must be unique in the datacenter [default: the host name]
     #[arg(long, value_name = "NAME")]
@@ -85,8 +85,9 @@ pub(super) struct Flags {
 /// as a group of short flags. If Consul and Quorate have a flag of the same name, the spelling with
 /// two dashes means Quorate's flag.
 pub(crate) fn with_consul_flags(words: Vec<OsString>) -> Vec<OsString> {
-    let is_flag = |word: &OsString| word.as_encoded_bytes().starts_with(b"-");
-    if words.get(1).is_none_or(|word| word != "agent") || !words.get(2).is_some_and(is_flag) {
+    let takes_flags =
+        |word: &OsString| word.as_encoded_bytes().starts_with(b"-") || word == "validate";
+    if words.get(1).is_none_or(|word| word != "agent") || !words.get(2).is_some_and(takes_flags) {
         return words;
     }
     let own = super::Arguments::augment_args(Command::new(""));

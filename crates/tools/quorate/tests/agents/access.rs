@@ -5,11 +5,11 @@ use crate::command;
 use quorate_test::Server;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 
-const ACL: &str = r#"
+pub(super) const ACL: &str = r#"
     acl { enabled = true, default_policy = "deny", tokens { initial_management = "root" } }
     services = [{ name = "web" }, { name = "db" }]
 "#;
-const TOKENS: &str = r#"
+pub(super) const TOKENS: &str = r#"
     policy "web" {
       node_prefix "" { policy = "read" }
       service "web" { policy = "read" }
@@ -18,7 +18,7 @@ const TOKENS: &str = r#"
     token "web" { secret = "hush", policies = ["web"] }
 "#;
 
-fn status(response: &str) -> &str {
+pub(super) fn status(response: &str) -> &str {
     &response[9..12]
 }
 

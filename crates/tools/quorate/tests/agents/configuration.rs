@@ -12,7 +12,7 @@ const ORDERS: &str =
 
 #[test]
 fn status_survives_a_crash_and_a_reload_and_a_bad_file_changes_nothing() {
-    let more = r#"server = true
+    let more = r#"bootstrap = true
         encrypt = "AAECAwQFBgcICQoLDA0ODw=="
         ui_config { enabled = true }
         dns_config { service_ttl = { "*" = "5s" } }"#;
@@ -20,7 +20,7 @@ fn status_survives_a_crash_and_a_reload_and_a_bad_file_changes_nothing() {
     agent.write("conf/orders.hcl", ORDERS);
     agent.start();
     let log = agent.read("log");
-    assert!(log.contains("more.hcl:1: server: ") && log.matches("WARN").count() == 1, "{log}");
+    assert!(log.contains("more.hcl:1: bootstrap: ") && log.matches("WARN").count() == 1, "{log}");
     agent.put("agent/check/pass/up?note=%3Cb%3E", "");
     agent.stop(Signal::KILL);
     agent.start();
@@ -79,6 +79,38 @@ fn validate_reports_what_the_start_would() {
         assert!(output.status.code() == Some(code) && errors.contains(text), "{more}: {errors}");
         assert!(!agent.path("data").exists());
     }
+}
+
+#[test]
+fn validate_takes_the_flags_of_the_start() {
+    let agent = Agent::new("a", "acl { enabled = true, default_policy = \"deny\" }");
+    agent.write("keys", "AAECAwQFBgcICQoLDA0ODw==");
+    for (flags, code) in [
+        ("conf", 0),
+        ("-config-dir conf -bind 0.0.0.0", 1),
+        ("conf --bind 0.0.0.0 --keys keys --log-level debug", 0),
+        ("-bind=0.0.0.0 conf -encrypt AAECAwQFBgcICQoLDA0ODw==", 0),
+        ("conf --service missing.json", 1),
+    ] {
+        let mut validate = command(&["agent", "validate"]);
+        let output =
+            validate.args(flags.split(' ')).current_dir(agent.dir.path()).output().unwrap();
+        assert_eq!(output.status.code(), Some(code), "{flags}: {output:?}");
+    }
+}
+
+#[test]
+fn maintenance_mode_is_taken_over_from_consul_once() {
+    let mut agent = Agent::new("a", "services = [{ name = \"web\" }]");
+    std::fs::create_dir_all(agent.path("data/checks")).unwrap();
+    let check = r#"{"CheckID":"_service_maintenance:web","Notes":"why","ServiceID":"web"}"#;
+    agent.write("data/checks/0123", &format!(r#"{{"Check":{check},"ChkType":null}}"#));
+    agent.start();
+    assert!(agent.get("agent/health/service/id/web?format=text").ends_with("maintenance"));
+    agent.put("agent/service/maintenance/web?enable=false", "");
+    agent.stop(Signal::KILL);
+    agent.start();
+    assert!(agent.get("agent/health/service/id/web?format=text").ends_with("passing"));
 }
 
 #[test]

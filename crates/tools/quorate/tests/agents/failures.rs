@@ -51,6 +51,22 @@ fn sessions_outlive_a_restart_of_their_agent_and_end_as_in_consul_without_it() {
     assert!(!other.get("kv/plain").contains("Session"));
 }
 
+/// The first agent is a reaper itself, and stays connected for longer than the test waits.
+#[test]
+fn a_ttl_expires_while_its_dead_agent_still_appears_connected() {
+    let server = Server::with(&[("maxSessionTimeout", "600000")]).unwrap();
+    let ensemble =
+        format!("quorate {{ ensemble = \"{}\", session_grace = \"10m\" }}\n", server.address());
+    let mut agent = Agent::started("a", &ensemble);
+    agent.put("kv/ready", "");
+    let other = Agent::started("other", &(ensemble + &agent.join()));
+    let created = agent.put("session/create", r#"{"TTL":"10s","Checks":[]}"#);
+    let id = created.split('"').nth(3).unwrap();
+    assert_eq!(agent.put(&format!("kv/lock?acquire={id}"), ""), "true");
+    agent.stop(Signal::KILL);
+    other.shows("kv/lock", "Session", false);
+}
+
 #[test]
 fn external_service_outlives_the_agent_that_registered_it() {
     let stays = Agent::started("stays", "");

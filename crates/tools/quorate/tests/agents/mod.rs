@@ -1,6 +1,7 @@
 //! Tests `quorate agent` as a process, configured by Consul's files.
 
 mod access;
+mod cluster_access;
 mod configuration;
 mod failures;
 

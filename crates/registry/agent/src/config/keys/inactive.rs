@@ -53,7 +53,6 @@ pub(super) const KEYS: &[Key] = &[
     refused("partition",
         "Quorate has no admin partitions to isolate tenants; use a datacenter for each")
         .unless("default"),
-    ignored("server", NO_SERVERS).switch("server").unless("false"),
     ignored("bootstrap", NO_SERVERS).switch("bootstrap").unless("false"),
     ignored("bootstrap_expect", NO_SERVERS).flag("bootstrap-expect").unless("0"),
     ignored("read_replica non_voting_server",

@@ -1,0 +1,272 @@
+//! Makes the default ACL policy `deny` hold for the whole cluster.
+//!
+//! Each agent holds the whole catalog, so one agent with a weaker file would open the cluster. An
+//! agent whose own configuration denies by default is called a *source*. Agents advertise two facts
+//! in their gossip tags, and keep both on disk: who the sources are, and the *epoch*. The epoch is a
+//! counter that is odd while the cluster denies. All agents adopt the highest epoch that they see. A
+//! source raises an even epoch, and only a former source raises an odd one, once it knows no other
+//! source. The registry's messages and the ensemble carry the epoch too, because an agent can get
+//! records and keys before it sees any tags.
+//!
+//! Invariant: an agent that has learned of a source keeps denying until an operator has changed the
+//! configuration of a source. Neither a partition, a restart nor the loss of all sources ends that.
+
+use crate::machine::{AgentCore, Output, Pending, tags};
+use base::{Machine, Time};
+use bytes::Bytes;
+use consul::acl::Acl;
+use minicbor::{Decode, Encode};
+use sorted::{SortedMap, SortedSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+/// What an agent remembers about the default policy of its cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+pub(crate) struct ClusterPolicy {
+    #[n(0)]
+    epoch: u32,
+    /// Some of the other sources.
+    #[n(1)]
+    sources: SortedSet<String>,
+    /// Whether this agent is a source, or was one and has not seen the cluster stop denying since.
+    #[n(2)]
+    was_source: bool,
+    /// Whether this agent has ever met another agent, or shared an epoch through the ensemble.
+    #[n(3)]
+    has_joined: bool,
+}
+
+/// The access control of this agent, before the cluster's default is applied.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Access {
+    configured: Arc<Acl>,
+    checksum: Option<String>,
+    /// The advertised tags that do not concern access control.
+    tags: SortedMap<String, String>,
+    /// When the sources are next compared with the list of members.
+    next_review: Time,
+}
+
+/// How an agent's access control relates to that of the other agents.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AccessReport {
+    /// Whether the agent denies by default only because its cluster does.
+    pub is_inherited: bool,
+    /// Some of the agents whose configuration denies by default.
+    pub sources: Vec<String>,
+    /// The live agents that have other tokens, other policies or another default.
+    pub differing: Vec<String>,
+}
+
+impl Access {
+    pub(crate) fn new(tags: SortedMap<String, String>) -> Access {
+        Access { tags, ..Access::default() }
+    }
+}
+
+impl ClusterPolicy {
+    fn denies(&self) -> bool {
+        self.epoch % 2 == 1 || !self.sources.is_empty()
+    }
+
+    fn learn(&mut self, name: &str, tags: &SortedMap<String, String>) {
+        self.has_joined = true;
+        self.epoch = self.epoch.max(tags.get(EPOCH).and_then(|it| it.parse().ok()).unwrap_or(0));
+        if !tags.contains_key(SOURCE) {
+            self.sources.remove(name);
+        } else if self.sources.len() < SOURCES_MAX {
+            self.sources.insert(name.to_owned());
+        }
+    }
+}
+
+impl AgentCore {
+    /// Whether this agent knows the default policy of its cluster, or denies anyway. Until then, an
+    /// agent that has a cluster to join must not give out what it can reach on its own: the keys in
+    /// the ensemble, and the gossip key.
+    #[must_use]
+    pub fn knows_default_policy(&self) -> bool {
+        self.site.acl.denies() || self.checking.local.policy.has_joined
+    }
+
+    /// The tokens and the default policy in this agent's own configuration.
+    #[must_use]
+    pub fn configured_acl(&self) -> &Arc<Acl> {
+        &self.access.configured
+    }
+
+    /// Compares this agent with all members.
+    #[must_use]
+    pub fn access_report(&self) -> AccessReport {
+        // An agent without any of the tags may run an earlier release. If it does not, it reports
+        // the difference itself.
+        let differs = |seen: &swim::Seen| {
+            let tags = tags(seen);
+            tags.keys().any(|tag| is_access_tag(tag))
+                && tags.get(CHECKSUM) != self.access.checksum.as_ref()
+        };
+        let differing = self.swim.members().filter(|seen| seen.state.is_living() && differs(seen));
+        AccessReport {
+            is_inherited: self.site.acl.denies() && !self.access.configured.denies(),
+            sources: self.checking.local.policy.sources.iter().cloned().collect(),
+            differing: differing.map(|seen| seen.record.name.to_string()).collect(),
+        }
+    }
+
+    pub(crate) fn configure_access(&mut self, acl: &Arc<Acl>, pending: &mut Pending<'_>) {
+        (self.access.configured, self.access.checksum) = (Arc::clone(acl), acl.checksum());
+        self.site.acl = Arc::clone(acl);
+        self.checking.rights_have_changed();
+        self.enforce(self.checking.local.policy.clone(), pending);
+    }
+
+    /// Takes in the tags of a member whose record may have changed.
+    pub(crate) fn learn_policy(&mut self, name: &str, pending: &mut Pending<'_>) {
+        let Some(seen) = self.swim.member(name).filter(|_| name != self.site.name) else { return };
+        let mut policy = self.checking.local.policy.clone();
+        policy.learn(name, &tags(&seen));
+        if policy != self.checking.local.policy {
+            self.enforce(policy, pending);
+        }
+    }
+
+    /// The epoch that this agent has reached.
+    #[must_use]
+    pub fn policy_epoch(&self) -> u32 {
+        self.checking.local.policy.epoch
+    }
+
+    /// Takes in the epoch that the ensemble stores for this datacenter, and returns the one to store.
+    /// An agent can reach the keys without having met any agent that knows the current default.
+    pub fn share_epoch(&mut self, now: Time, stored: u32, out: &mut Vec<Output>) -> u32 {
+        let mut policy = self.checking.local.policy.clone();
+        // Only agents may open the cluster, because other programs may be able to write the znode.
+        if stored % 2 == 1 || self.access.configured.denies() {
+            policy.epoch = policy.epoch.max(stored);
+        }
+        policy.has_joined |= policy.epoch > 0;
+        if policy != self.checking.local.policy {
+            let mut pending = Pending::new(now, out);
+            self.enforce(policy, &mut pending);
+            self.settle(pending);
+        }
+        self.policy_epoch()
+    }
+
+    /// Appends the epoch to a message of the registry, which ignores what follows a message. If this
+    /// agent denies although the epoch is even, it also names the source that makes it.
+    pub(crate) fn with_policy(&self, message: Bytes) -> Bytes {
+        let ClusterPolicy { epoch, sources, .. } = &self.checking.local.policy;
+        if *epoch == 0 {
+            return message;
+        }
+        let source = sources.iter().next().filter(|_| epoch.is_multiple_of(2));
+        [&message, &*minicbor::to_vec((epoch, source)).expect("memory never fails")].concat().into()
+    }
+
+    /// Takes in what follows a message, before the registry applies the message's records. Empties
+    /// the message if it depends on a source that gossip has not told this agent about yet.
+    pub(crate) fn receive_policy(
+        &mut self,
+        input: &mut registry::Input,
+        pending: &mut Pending<'_>,
+    ) {
+        let (registry::Input::Heard(bytes)
+        | registry::Input::Asked { bytes, .. }
+        | registry::Input::Answered { answer: Some(bytes), .. }) = input
+        else {
+            return;
+        };
+        let mut decoder = minicbor::Decoder::new(bytes);
+        let Ok((epoch, source)) = decoder.skip().and_then(|()| decoder.decode()) else { return };
+        if epoch > self.policy_epoch() {
+            let known = self.checking.local.policy.clone();
+            self.enforce(ClusterPolicy { epoch, has_joined: true, ..known }, pending);
+        }
+        let Some(source): Option<&str> = source else { return };
+        if !self.registry.is_hidden(source) {
+            self.learn_policy(source, pending);
+            if self.swim.member(source).is_none() && !self.site.acl.denies() {
+                *bytes = Bytes::new();
+            }
+        }
+    }
+
+    /// While an operator is opening the cluster, notices when the last source is gone.
+    pub(crate) fn review_policy(&mut self, pending: &mut Pending<'_>) {
+        if self.access.next_review <= pending.now && self.is_opening(&self.checking.local.policy) {
+            self.access.next_review = pending.now + REVIEW;
+            self.enforce(self.checking.local.policy.clone(), pending);
+        }
+    }
+
+    fn is_opening(&self, policy: &ClusterPolicy) -> bool {
+        let is_requested = policy.was_source || policy.epoch.is_multiple_of(2);
+        !self.access.configured.denies() && self.site.acl.denies() && is_requested
+    }
+
+    /// Makes `policy` the one that this agent applies, advertises and saves.
+    fn enforce(&mut self, mut policy: ClusterPolicy, pending: &mut Pending<'_>) {
+        let is_source = self.access.configured.denies();
+        if is_source {
+            (policy.epoch, policy.was_source) = (policy.epoch | 1, true);
+        } else if policy.denies() || self.checking.local.policy.denies() {
+            self.recount_sources(pending.now, &mut policy);
+            if policy.was_source && policy.sources.is_empty() {
+                // An agent that has always been alone must not outrank the cluster that it joins.
+                let next = policy.epoch.saturating_add(policy.epoch % 2);
+                policy.epoch = if policy.has_joined { next } else { 0 };
+                policy.was_source = false;
+            }
+        }
+        let denies = is_source || policy.denies();
+        if denies != self.site.acl.denies() {
+            let configured = &self.access.configured;
+            self.site.acl =
+                if denies { Arc::new(configured.denying()) } else { Arc::clone(configured) };
+            self.checking.rights_have_changed();
+        }
+        let mut tags = self.access.tags.clone();
+        tags.extend((policy.epoch > 0).then(|| (EPOCH.to_owned(), policy.epoch.to_string())));
+        tags.extend(is_source.then(|| (SOURCE.to_owned(), String::new())));
+        tags.extend(self.access.checksum.clone().map(|checksum| (CHECKSUM.to_owned(), checksum)));
+        let meta = minicbor::to_vec(&tags).expect("memory never fails");
+        if *self.swim.me().meta != *meta {
+            self.swim.handle(pending.now, swim::Input::Describe(meta.into()), &mut pending.gossip);
+        }
+        if policy != self.checking.local.policy {
+            self.checking.local.policy = policy;
+            self.checking.versions.local += 1;
+            pending.out.push(Output::Save);
+        }
+    }
+
+    /// A source that has failed or left still counts, until an operator prunes it or gossip forgets
+    /// it. After a restart gossip knows no member, so a missing source counts for as long again.
+    fn recount_sources(&self, now: Time, policy: &mut ClusterPolicy) {
+        let is_forgotten =
+            |name: &str| self.swim.member(name).is_none() && now.since(Time::ZERO) >= MEMORY;
+        policy.sources.retain(|name| !self.registry.is_hidden(name) && !is_forgotten(name));
+        if policy.sources.is_empty() {
+            for seen in self.swim.members().filter(|seen| *seen.record.name != *self.site.name) {
+                if !self.registry.is_hidden(&seen.record.name) {
+                    policy.learn(&seen.record.name, &tags(&seen));
+                }
+            }
+        }
+    }
+}
+
+/// Whether a gossip tag belongs to this module. Clients do not see such tags.
+pub(crate) fn is_access_tag(tag: &str) -> bool {
+    [EPOCH, SOURCE, CHECKSUM].contains(&tag)
+}
+
+const EPOCH: &str = "acl-epoch";
+const SOURCE: &str = "acl-deny";
+const CHECKSUM: &str = "acl-sum";
+/// All agents may be sources, and a few of them are evidence enough.
+const SOURCES_MAX: usize = 16;
+const REVIEW: Duration = Duration::from_secs(1);
+/// As long as gossip remembers a member that has left.
+const MEMORY: Duration = Duration::from_secs(24 * 3600);

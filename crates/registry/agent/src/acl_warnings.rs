@@ -1,0 +1,93 @@
+//! Tells the operator when access control is not what this agent's files suggest.
+
+use crate::host::Host;
+use crate::options::Options;
+use agent_core::AccessReport;
+use consul::acl::Acl;
+use std::time::Duration;
+
+/// The ways past the ACLs that an agent's options leave open.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Exposure {
+    has_open_znodes: bool,
+    has_bridge: bool,
+}
+
+impl Exposure {
+    pub(crate) fn of(options: &Options) -> Exposure {
+        let (login, quorate) = (&options.login, &options.config.quorate);
+        let protects = !quorate.ensemble_acl.is_empty()
+            || !login.identities.is_empty()
+            || login.properties.as_ref().is_some_and(quorate_client::Properties::has_login);
+        Exposure {
+            has_open_znodes: options.ensemble.is_some() && !protects,
+            has_bridge: !options.bridges.is_empty() || quorate.consul_bridge.url.is_some(),
+        }
+    }
+}
+
+/// Logs each change of the agent's situation, for as long as the agent runs.
+pub(crate) async fn run(host: Host, exposure: Exposure) {
+    let (mut old, mut old_holes) = (AccessReport::default(), [false; 2]);
+    loop {
+        let (new, acl) = (host.act(|core, _, _| core.access_report()), host.acl());
+        log_change(&old, &new, &acl);
+        let holes = [exposure.has_open_znodes, exposure.has_bridge && acl.bridge_secret.is_none()];
+        let holes = holes.map(|is_open| is_open && acl.is_on());
+        for ((is_open, was_open), text) in holes.into_iter().zip(old_holes).zip(HOLES) {
+            if is_open && !was_open {
+                tracing::warn!("{text}");
+            }
+        }
+        (old, old_holes) = (new, holes);
+        tokio::time::sleep(INTERVAL).await;
+    }
+}
+
+fn log_change(old: &AccessReport, new: &AccessReport, acl: &Acl) {
+    if new.is_inherited && !old.is_inherited {
+        tracing::warn!(
+            agents = ?first(&new.sources),
+            "the cluster denies requests by default, so this agent does too. It knows only the \
+             tokens in its own files: give it the acl block and the quorate.acl_files of the others"
+        );
+    } else if old.is_inherited && !acl.denies() {
+        tracing::warn!("no agent denies requests by default any more, so this agent allows them");
+    }
+    if new.differing.is_empty() != old.differing.is_empty() {
+        match new.differing.len() {
+            0 => tracing::info!("the ACL policies of all agents agree again"),
+            count => tracing::warn!(
+                count, agents = ?first(&new.differing),
+                "the ACL policies differ between agents: give all the same tokens, policies and default"
+            ),
+        }
+    }
+}
+
+/// Warns if a reload has weakened the configuration. `effective` is what the agent now applies.
+pub(crate) fn after_reload(old: &Acl, new: &Acl, effective: &Acl) {
+    let change = match (old.is_on() && !new.is_on(), old.denies() && !new.denies()) {
+        (true, _) => "turns ACLs off",
+        (false, true) => "changes the default ACL policy to allow",
+        (false, false) => return,
+    };
+    if effective.denies() {
+        tracing::warn!(
+            "the reload {change}, but this agent denies by default while any other does"
+        );
+    } else {
+        tracing::warn!("the reload {change}: requests without a token are now allowed");
+    }
+}
+
+fn first(names: &[String]) -> &[String] {
+    &names[..names.len().min(5)]
+}
+
+const HOLES: [&str; 2] = [
+    "ACLs are on, but any client of the ensemble can read and change the keys and sessions: log in \
+     with quorate.ensemble_auth_file or quorate.ensemble_client_config",
+    "ACLs are on, but the bridges copy all services in both directions: set quorate.bridge_token",
+];
+const INTERVAL: Duration = Duration::from_secs(2);

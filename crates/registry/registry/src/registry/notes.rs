@@ -1,0 +1,102 @@
+//! The operations on [notes](crate::notes).
+//!
+//! A note on an instance ends with that instance: the agent that deregisters the instance clears the
+//! notes that it knows. A note that it does not know yet names its service, and so never applies to
+//! an instance of another service.
+
+use super::Registry;
+use crate::causality::Context;
+use crate::contract::{Output, Topic};
+use crate::limits::Refused;
+use crate::model::{Key, Value};
+use crate::notes::{Behind, Note, Notes, Session, Subject};
+use base::Time;
+
+impl Registry {
+    /// The notes on a service or an instance. Pass the returned `context` back with the next write,
+    /// and record that context in the client's session with [`see`](Session::see).
+    #[must_use]
+    pub fn notes(&self, subject: &Subject) -> Notes {
+        let mut notes = self.board.get(subject);
+        if let Some(service) = self.service_of(subject) {
+            notes.notes.retain(|note| note.service.as_ref().is_none_or(|it| *it == service));
+        }
+        notes
+    }
+
+    /// Writes a note, and records the write in the session. The new note supersedes those notes on
+    /// the subject that the writer has seen.
+    ///
+    /// # Errors
+    /// If the note exceeds a limit, or this agent lags behind the session. In the latter case, try
+    /// another agent or retry shortly.
+    pub fn annotate(
+        &mut self,
+        now: Time,
+        subject: &Subject,
+        mut note: Note,
+        seen: &Context,
+        session: &mut Session,
+        out: &mut Vec<Output>,
+    ) -> Result<(), Refused> {
+        self.board.check(session)?;
+        note.service = self.service_of(subject).filter(|_| note != Note::default());
+        let write = self.board.write(subject, note, seen, session)?;
+        self.write(now, vec![write], out);
+        session.wrote(subject, &self.board.get(subject).context);
+        Ok(())
+    }
+
+    /// Checks that this agent has seen everything that the session has. Call it before a query if
+    /// the client needs monotonic reads.
+    ///
+    /// # Errors
+    /// If this agent lags behind. Use another agent, or retry after the next [`Output::Knows`].
+    pub fn check(&self, session: &Session) -> Result<(), Behind> {
+        self.board.check(session)
+    }
+
+    /// Clears the notes on the instances among these keys.
+    pub(super) fn clear_notes(&mut self, now: Time, keys: &[Key], out: &mut Vec<Output>) {
+        for key in keys {
+            let Key::Service(node, id) = key else { continue };
+            let subject = Subject::Instance(node.clone(), id.clone());
+            let Notes { notes, context, .. } = self.board.get(&subject);
+            if notes.iter().any(|note| *note != Note::default()) {
+                let session = &mut Session::default();
+                // An empty note that replaces all others exceeds no limit.
+                drop(self.annotate(now, &subject, Note::default(), &context, session, out));
+            }
+        }
+    }
+
+    /// The lowercase name of an instance's service.
+    fn service_of(&self, subject: &Subject) -> Option<String> {
+        let Subject::Instance(node, id) = subject else { return None };
+        match self.record(&Key::Service(node.clone(), id.clone()))? {
+            Value::Service(service) => Some(service.name.to_lowercase()),
+            Value::Node(_) | Value::Check(_) => None,
+        }
+    }
+
+    /// Propagates changed notes on these subjects to the directory.
+    pub(super) fn note_changes(&mut self, now: Time, shown: Vec<Subject>) -> Vec<Topic> {
+        let mut topics = Vec::new();
+        for subject in shown {
+            let marks = self.board.get(&subject).marks();
+            topics.extend(self.directory.mark(now, &subject, marks));
+            topics.push(Topic::Notes(subject));
+        }
+        topics
+    }
+
+    /// Adopts notes that would otherwise be lost with their owners.
+    pub(super) fn adopt(&mut self, now: Time, out: &mut Vec<Output>) -> Vec<Topic> {
+        let writes = self.board.orphans(self.name(), self.replica.alive());
+        if writes.is_empty() {
+            return Vec::new();
+        }
+        let changes = self.replica.write(&writes, out);
+        self.take(now, changes)
+    }
+}
