@@ -64,6 +64,8 @@ class Host:
     directory: pathlib.Path
     # The headers of requests that name none.
     headers: Mapping[str, str] = field(default_factory=dict)
+    # The command that runs the agent's command line, if any.
+    prefix: Sequence[str] = ()
     process: subprocess.Popen[bytes] | None = None
     starts: int = 0
 
@@ -75,7 +77,7 @@ class Host:
         """Starts an agent with exactly these options."""
         self.starts += 1
         log = self.directory / f"{self.starts}.log"
-        self.process = self.fleet.stack.enter_context(running(log, program, "agent", *options))
+        self.process = self.fleet.stack.enter_context(running(log, *self.prefix, program, "agent", *options))
 
     def start(self, program: str | pathlib.Path, **quorate: object) -> None:
         """Starts an agent from the configuration directory. `quorate` has the keys that Consul would reject."""

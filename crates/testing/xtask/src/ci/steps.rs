@@ -191,6 +191,7 @@ fn release() -> impl Iterator<Item = Step> {
         step("consul", "interop/registry/beside-consul \"$QUORATE_BIN\""),
         step("consul-operations", "interop/registry/operations-beside-consul \"$QUORATE_BIN\""),
         step("consul-move", "interop/registry/move-from-consul \"$QUORATE_BIN\""),
+        step("patroni", "interop/registry/patroni \"$QUORATE_BIN\""),
         step("sites", "interop/registry/sites \"$QUORATE_BIN\""),
         step("bench", format!("interop/bench/check --only {loads} {}", serve(""))),
     ]
@@ -233,8 +234,8 @@ impl Simulation {
     }
 }
 
-const UPGRADE_AGENTS: &str = ".ci/previous-releases && interop/registry/agents-upgrade \"$QUORATE_BIN\" \
-    \"${QUORATE_CACHE:-$HOME/.cache/quorate}/releases/7b95caa/quorate\"";
+const UPGRADE_AGENTS: &str = ".ci/previous-releases && old=${QUORATE_CACHE:-$HOME/.cache/quorate}/releases && \
+    interop/registry/agents-upgrade \"$QUORATE_BIN\" \"$old/7b95caa/quorate\" \"$old/19ecdff3/quorate\"";
 
 const SIMULATIONS: [Simulation; 25] = [
     Simulation { name: "standalone", command: "standalone --quiet", seeds: 400 },
