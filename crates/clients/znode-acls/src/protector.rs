@@ -156,7 +156,7 @@ impl Protector<'_> {
         }
         // After an upgrade with a full stop, nothing is known about the processes that start later.
         let root = self.client.exists(&self.subtree.root).await?;
-        let is_in_use = is_open && root.is_some_and(|stat| awaited::age(&stat) > START);
+        let is_in_use = is_open && root.is_some_and(|stat| awaited::age(&stat) > NEW);
         Ok(self.members.len() > 1 || !is_in_use || self.elected.elapsed() > START)
     }
 
@@ -197,7 +197,8 @@ impl Protector<'_> {
         let is_first = self.rewritten.replace(Instant::now()).is_none();
         if count == 0 && !is_first && !has_unknown {
             self.write(&setting).await?;
-            tracing::info!(root = self.subtree.root, "the znodes have their new ACL");
+            let admits: Vec<String> = setting.acl.iter().map(without_hash).collect();
+            tracing::info!(root = self.subtree.root, ?admits, "the znodes have their new ACL");
         }
         Ok(())
     }
@@ -255,13 +256,20 @@ async fn rewrite(
     Ok(count)
 }
 
+fn without_hash(entry: &Acl) -> String {
+    let (scheme, id) = (&entry.id.scheme, entry.id.id.as_str());
+    format!("{scheme}:{}", id.split_once(':').filter(|_| scheme == "digest").map_or(id, |it| it.0))
+}
+
 fn if_allowed<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
     if matches!(result, Err(Error::NoAuth)) { Ok(None) } else { if_there(result) }
 }
 
 const LOOK_AGAIN: Duration = Duration::from_secs(5);
-/// How long a process that is alone waits for others to start.
-const START: Duration = Duration::from_secs(60);
+/// A subtree of this age may have been created by processes that are down now.
+const NEW: Duration = Duration::from_secs(60);
+/// How long a process that is alone in such a subtree waits for others to start.
+const START: Duration = Duration::from_secs(600);
 /// Keeps the list far below the size limit of a znode.
 const AWAITED_MAX: usize = 1000;
 /// The interval between passes while a process creates open znodes.

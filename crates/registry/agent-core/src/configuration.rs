@@ -89,7 +89,8 @@ impl AgentCore {
     ) -> Result<(), String> {
         let old = &self.checking.local.configured;
         let own = self.registry.all_own().filter(|(key, _)| matches!(key, Key::Service(..)));
-        let by_clients: Vec<_> = own.filter(|(key, _)| !old.contains(key)).collect();
+        let (from_files, by_clients): (Vec<_>, Vec<_>) =
+            own.partition(|(key, _)| old.contains(key));
         let keys = configuration.keys(&self.site.name, &by_clients)?;
         let mut pending = Pending::new(now, out);
         for key in std::mem::replace(&mut self.checking.local.configured, keys) {
@@ -107,10 +108,29 @@ impl AgentCore {
             .define(now, configuration, &[], out, |it| it.is_service)
             .and_then(|()| self.define(now, configuration, &[], out, |it| !it.is_service));
         let mut pending = Pending::new(now, out);
+        if !std::mem::replace(&mut self.is_configured, true) {
+            self.keep_overridden_tags(from_files, &mut pending);
+        }
         self.resume_checks(&mut pending);
         self.settle(pending);
         out.push(Output::Save);
         defined
+    }
+
+    /// As in Consul, tags that clients may override survive a restart, but not a reload.
+    fn keep_overridden_tags(&mut self, saved: Vec<(Key, Value)>, pending: &mut Pending<'_>) {
+        for (key, saved) in saved {
+            if let (Value::Service(saved), Some(Value::Service(new))) =
+                (saved, self.registry.own(&key))
+                && saved.enable_tag_override
+                && new.enable_tag_override
+            {
+                let record =
+                    (key, Value::Service(registry::model::Service { tags: saved.tags, ..new }));
+                // If the old tags make the record too large, those of the file stay.
+                drop(self.registry.register(pending.now, &[record], &mut pending.commands));
+            }
+        }
     }
 
     /// Registers the host itself, the records in `given`, and the definitions for which

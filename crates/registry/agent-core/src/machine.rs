@@ -24,6 +24,8 @@ pub struct AgentCore {
     pub(crate) registry: Registry,
     pub(crate) checking: Checking,
     pub(crate) access: Access,
+    /// Whether [`AgentCore::configure`] has been called.
+    pub(crate) is_configured: bool,
     pub(crate) site: Site,
     pub(crate) cache: Cache,
     /// When the member list in `site` was last refreshed. A membership change resets this to
@@ -118,7 +120,17 @@ impl AgentCore {
         let site = Site { datacenter, name, id, address, port, version, ..Site::default() };
         let (swim, cache) = (Swim::new(swim, me, rng, now), Cache::default());
         let access = Access::new(tags);
-        AgentCore { swim, registry, checking, access, site, cache, listed: None, origin: wall }
+        AgentCore {
+            swim,
+            registry,
+            checking,
+            access,
+            is_configured: false,
+            site,
+            cache,
+            listed: None,
+            origin: wall,
+        }
     }
 
     /// Tells the agent the wall-clock time, which may have been adjusted since the start.

@@ -219,3 +219,14 @@ fn reaper_ends_the_sessions_of_an_absent_agent_as_consul_does() {
     ];
     assert_eq!(ended, expected.map(|(id, version, at)| (id.to_owned(), version, at)));
 }
+
+#[test]
+fn overridden_tags_survive_a_restart_but_not_a_reload() {
+    let file = [r#"{"Name":"db","Tags":["replica"],"EnableTagOverride":true}"#];
+    let mut agent = Running::start(0, Saved::default(), &file);
+    agent.ask("PUT", "agent/service/register", &file[0].replace("replica", "primary"));
+    agent = agent.restart(1, &file);
+    assert_eq!(agent.ask("GET", "catalog/services", "").trim(), r#"{"db":["primary"]}"#);
+    agent.reload(&file).unwrap();
+    assert_eq!(agent.ask("GET", "catalog/services", "").trim(), r#"{"db":["replica"]}"#);
+}

@@ -49,7 +49,8 @@ fn log_change(old: &AccessReport, new: &AccessReport, acl: &Acl) {
         tracing::warn!(
             agents = ?first(&new.sources),
             "the cluster denies requests by default, so this agent does too. It knows only the \
-             tokens in its own files: give it the acl block and the quorate.acl_files of the others"
+             tokens in its own files: give it the acl block and the quorate.acl_files of the others. \
+             To end the default, see \"The cluster's default\" in docs/registry/acl.md"
         );
     } else if old.is_inherited && !acl.denies() {
         tracing::warn!("no agent denies requests by default any more, so this agent allows them");

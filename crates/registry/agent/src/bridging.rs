@@ -70,7 +70,6 @@ struct Registered {
     instances: Vec<(Arc<Instance>, bool)>,
     /// Changes whenever any of the instances changes.
     digest: u64,
-    is_partial: bool,
 }
 
 impl Bridge {
@@ -122,9 +121,10 @@ impl Bridge {
             cache.current().await?;
             let begin = Instant::now();
             let mut changes = cache.changes();
+            let is_partial = self.host.has_partial_view();
             let registered = self.host.with_registry(|registry, _, _| registered(registry));
             let mut plan = self.plan(changes.nodes(), &registered);
-            if registered.is_partial {
+            if is_partial {
                 // An agent with a partial view of the registry must not delete znodes, because they
                 // may represent instances that the agent does not know yet.
                 plan.writes.retain(|write| !matches!(write, Write::Delete(_)));
@@ -184,7 +184,7 @@ impl Bridge {
 
 fn registered(registry: &mut Registry) -> Registered {
     let (_, names) = registry.services();
-    let mut registered = Registered { is_partial: registry.is_partial(), ..Registered::default() };
+    let mut registered = Registered::default();
     for name in names.keys() {
         let view = registry.service(name);
         registered.digest = mix(registered.digest ^ view.index);

@@ -80,7 +80,7 @@ impl Bridge {
             !swim.is_name_taken()
                 && !earlier.any(|it| it.state.is_living() && tags(&it).contains_key(TAG))
         });
-        is_first && !self.host.with_registry(|registry, _, _| registry.is_partial())
+        is_first && !self.host.has_partial_view()
     }
 
     /// Updates the copies on both sides. The instances that either side rejects are reported in

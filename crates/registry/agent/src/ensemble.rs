@@ -20,6 +20,7 @@ use base::boxed;
 use consul::kv::{Layout, Operation, Session};
 use consul::{Answer, Stored, Task};
 use quorate_client::{Builder, Client, Error};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{Notify, Semaphore};
@@ -50,6 +51,7 @@ struct Shared {
     subtree: Option<Subtree>,
     /// The znode with the default ACL policy of this agent's datacenter.
     policy_path: String,
+    has_shared_policy: AtomicBool,
     /// The last ZooKeeper session that was [prepared](Ensemble::prepare).
     prepared: tokio::sync::Mutex<i64>,
 }
@@ -87,6 +89,7 @@ impl Ensemble {
             servers: servers.to_owned(),
             builder: builder.request_timeout(REQUEST_MAX).frame_size_max(ANSWER_MAX_BYTES),
             policy_path: layout.default_policy(&options.datacenter),
+            has_shared_policy: AtomicBool::new(false),
             layout,
             subtree,
             prepared: tokio::sync::Mutex::new(0),

@@ -172,6 +172,13 @@ impl HttpApi {
         request: &Request<'_>,
         within: Option<Duration>,
     ) -> Option<Answer> {
+        let is_shared = request.path.starts_with("/v1/catalog/") || request.path == noting::PATH;
+        if is_shared
+            && request.method != "GET"
+            && let Err(answer) = self.require_known_policy()
+        {
+            return Some(answer);
+        }
         if let Some(answer) = self.answer_own(request).await {
             return Some(answer.unwrap_or_else(|refusal| refusal));
         }

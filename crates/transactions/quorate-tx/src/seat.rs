@@ -121,7 +121,9 @@ pub(crate) async fn keep(
                 }
             }
             Err(error) => {
-                tracing::warn!(%error, "cannot register in the ensemble");
+                let is_denied = matches!(error, Error::Ensemble(quorate_client::Error::NoAuth));
+                let advice = ": use the login of the transaction servers, or list this one in their --znode-acl";
+                tracing::warn!(%error, "cannot register in the ensemble{}", if is_denied { advice } else { "" });
                 let _ = seats.send_replace(Err(Some(error)));
                 tokio::time::sleep(pause).await;
                 pause = (pause * 2).min(PAUSE.1);

@@ -3,6 +3,7 @@
 use super::{Ensemble, PAUSE};
 use quorate_client::{Client, Error, if_there};
 use std::convert::Infallible;
+use std::sync::atomic::Ordering;
 
 impl Ensemble {
     /// Raises the agent's epoch of the policy, or the stored one, to the other. Returns the agent's.
@@ -12,10 +13,9 @@ impl Ensemble {
             let (synced, found) = (client.sync(path), client.get(path));
             synced.await?;
             let found = if_there(found.await)?;
-            let stored =
-                found.as_ref().and_then(|(data, _)| str::from_utf8(data).ok()?.parse().ok());
-            let stored = stored.unwrap_or(0);
+            let stored = found.as_ref().map_or(0, |(data, _)| epoch_in(data));
             let epoch = self.0.host.act(|core, now, out| core.share_epoch(now, stored, out));
+            self.0.has_shared_policy.store(true, Ordering::SeqCst);
             let written = match found {
                 _ if epoch <= stored => return Ok(epoch),
                 Some((_, stat)) => {
@@ -30,6 +30,27 @@ impl Ensemble {
         }
     }
 
+    /// Whether this agent has compared its policy with the ensemble's since it started.
+    pub(crate) fn has_shared_policy(&self) -> bool {
+        self.0.has_shared_policy.load(Ordering::SeqCst)
+    }
+
+    /// Warns if this agent serves the keys of a datacenter that denies by default.
+    async fn warn_of_shared_keys(&self, client: &Client) -> Result<(), Error> {
+        let (parent, own) = self.0.policy_path.rsplit_once('/').unwrap_or_default();
+        for name in if_there(client.children(parent).await)?.unwrap_or_default() {
+            let (data, _) = client.get(&format!("{parent}/{name}")).await?;
+            if name != own && epoch_in(&data) % 2 == 1 && !self.0.host.acl().denies() {
+                tracing::warn!(
+                    datacenter = name,
+                    "another datacenter denies requests by default, but this agent gives its keys \
+                     and sessions to every client: give each datacenter its own path in quorate.ensemble"
+                );
+            }
+        }
+        Ok(())
+    }
+
     /// Shares every change of either epoch, until the session ends.
     pub(super) async fn keep_sharing_policy(self, client: Client) {
         while !client.status().state.is_final() {
@@ -40,6 +61,7 @@ impl Ensemble {
     }
 
     async fn follow_policy(&self, client: &Client) -> Result<Infallible, Error> {
+        self.warn_of_shared_keys(client).await?;
         loop {
             let (_, mut change) = client.exists_watched(&self.0.policy_path).await?;
             let shared = self.share_policy(client).await?;
@@ -54,4 +76,8 @@ impl Ensemble {
             }
         }
     }
+}
+
+fn epoch_in(data: &[u8]) -> u32 {
+    String::from_utf8_lossy(data).parse().unwrap_or(0)
 }

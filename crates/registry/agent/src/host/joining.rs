@@ -65,6 +65,13 @@ impl Host {
             || self.with_members(|swim| swim.seeds().next().is_some())
     }
 
+    /// Whether this agent may lack instances: it has just started, or has not met the cluster that it
+    /// was told to join. It must then not delete copies of instances in other systems.
+    pub(crate) fn has_partial_view(&self) -> bool {
+        self.with_registry(|registry, _, _| registry.is_partial())
+            || (self.has_seeds() && self.with_members(|swim| swim.members().nth(1).is_none()))
+    }
+
     fn replace_seeds(&self, old: &SortedSet<SocketAddr>, seeds: &SortedSet<SocketAddr>) {
         let new: Vec<SocketAddr> = seeds.difference(old).copied().collect();
         if !new.is_empty() {

@@ -72,6 +72,12 @@ impl HttpApi {
         struct Named {
             key: String,
         }
+        // Agents that know only each other can learn from the ensemble that their cluster denies.
+        if let Some(ensemble) = self.0.ensemble.as_ref().filter(|it| !it.has_shared_policy())
+            && !self.0.host.acl().denies()
+        {
+            ensemble.connect().await?;
+        }
         self.allow_keyring(request)?;
         let order = match (request.method, serde_json::from_slice(request.body)) {
             ("GET", _) => Order::List,

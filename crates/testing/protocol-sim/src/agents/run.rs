@@ -73,12 +73,20 @@ pub fn simulate(mut input: sim_kit::Run) -> Report {
     let mut run = Run { rng, swarm, clients, ensemble, starts, next_tick, has_load: true, reached };
     let violation = run.all(&mut input).err();
     let Run { mut rng, swarm, clients, ensemble, reached, .. } = run;
-    let mut datacenters = Datacenters::new(rng.next_u64(), swarm.trace);
-    let violation = violation.or_else(|| datacenters.run().err());
+    let (seed, mut trace) = (rng.next_u64(), swarm.trace);
+    let mut datacenters = Datacenters::new(seed, sim_kit::Trace::default());
+    let violation = violation.or_else(|| {
+        datacenters.run().err()?;
+        // These agents have a clock of their own, so a trace shows them only if they fail.
+        let mut traced = Datacenters::new(seed, std::mem::take(&mut trace));
+        let violation = traced.run().err();
+        trace = traced.east.trace;
+        violation
+    });
     let Datacenters { east, inherited, .. } = datacenters;
     let (guarded, external) = (clients.guarded, clients.external());
     let (sessions, ended) = (ensemble.created, ensemble.ended);
-    input.trace = east.trace;
+    input.trace = trace;
     let reached = Reached { runs: 1, guarded, external, sessions, ended, inherited, ..reached };
     input.report(swarm.now + east.now.since(Time::ZERO), swarm.hash ^ east.hash, violation, reached)
 }

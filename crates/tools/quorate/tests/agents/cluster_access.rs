@@ -48,6 +48,9 @@ fn an_agent_never_has_a_weaker_default_than_its_cluster() {
     bare.start();
     assert!(is_closed(&bare), "a restart without the cluster");
     let new = Agent::started("new", &bare.read("conf/more.hcl"));
+    let second = Agent::started("second", &format!("{KEY}{shared}{}", new.join()));
+    assert!(!second.get("operator/keyring").contains("200 OK"), "two new agents are no cluster");
+    drop(second);
     assert_eq!(status(&new.get("kv/password")), "403", "the ensemble knows the default");
     assert!(is_closed(&new));
     drop(new);
@@ -58,7 +61,13 @@ fn an_agent_never_has_a_weaker_default_than_its_cluster() {
     for path in ["kv/password", "operator/keyring"] {
         assert!(new.get(path).contains("has not reached any of its join addresses"), "{path}");
     }
+    for path in ["catalog/register", "catalog/deregister", "quorate/notes?service=db"] {
+        assert_eq!(status(&new.send(&format!("PUT /v1/{path}"), "", "{}")), "500", "{path}");
+    }
     drop(new);
+    let west = Agent::started("west", &format!("datacenter = \"west\"\n{shared}"));
+    west.logs("give each datacenter its own path");
+    drop(west);
 
     server.start();
     server.shows("agent/members?token=root", "bare", true);
@@ -159,4 +168,18 @@ fn a_bridge_copies_only_what_its_token_allows() {
     other.shows("catalog/services", "web", true);
     assert!(!other.get("catalog/services").contains("db"));
     assert!(!agent.get("catalog/services?token=root").contains("orders"));
+}
+
+#[test]
+fn an_agent_that_has_not_joined_does_not_run_the_bridge() {
+    let (consul, mut seed) = (Agent::started("old", ""), Agent::new("seed", ""));
+    let bridge =
+        format!("quorate {{ consul_bridge {{ url = \"http://127.0.0.1:{}\" }} }}\n", consul.http);
+    let lone = Agent::started("lone", &format!("{bridge}{}", seed.join()));
+    lone.shows("agent/metrics?format=prometheus", "partial 0", true);
+    // The bridge looks for its turn once a second.
+    std::thread::sleep(std::time::Duration::from_secs(2));
+    assert!(!lone.read("log").contains("now runs the bridge"));
+    seed.start();
+    lone.logs("now runs the bridge");
 }
