@@ -202,11 +202,21 @@ fn with_never_only_init_founds_an_ensemble_and_empty_members_wait_for_a_survivor
     ensure!(e2e::servers::ours("init")?.arg(file).output()?.status.success());
     ensemble.wait_for_all()?;
     create(ensemble.address(0), "/kept")?;
+    let state = ensemble.data_directory(0).join("version-2/ensembleState");
+    e2e::operator::wait_until("the survivor knows the other disks", || {
+        Ok(std::fs::read_to_string(&state)?.matches("seen=").count() == 2)
+    })?;
     (0..3).try_for_each(|n| ensemble.stop(n))?;
     [1, 2].into_iter().try_for_each(|n| ensemble.replace_disk(n))?;
-    [1, 2].into_iter().try_for_each(|n| ensemble.start(n))?;
-    thread::sleep(OBSERVATION_TIME);
-    ensure!(ensemble.leader().is_none(), "an empty member leads");
+    for started in [&[1, 2][..], &[0]] {
+        started.iter().try_for_each(|n| ensemble.start(*n))?;
+        thread::sleep(OBSERVATION_TIME);
+        ensure!(ensemble.leader().is_none(), "an empty member votes");
+    }
+    // The replaced disks may have had writes that the survivor lacks, so the operator must decide.
+    ensemble.stop(1)?;
+    ensemble.replace_disk(1)?;
+    std::fs::write(ensemble.data_directory(1).join("initialize"), "")?;
     ensemble.start_all()?;
     ensemble.all_have(&["/kept"])
 }
