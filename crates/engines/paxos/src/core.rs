@@ -11,6 +11,7 @@ use broadcast::{Output, Record};
 use replication::{
     Admission, Fetching, History, InForce, Links, Persisted, Roster, Search, Service, in_force,
 };
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 /// A member's timers. Setting a timer that is already set moves its deadline.
@@ -49,6 +50,9 @@ pub(crate) struct Core {
     pub(crate) timers: Timers<Timer>,
     /// The last slot up to which the log matches the proposals of the promised ballot's leader.
     pub(crate) matched: u64,
+    /// The votes that this follower has not acknowledged yet, oldest first: the record that must be
+    /// durable, and the last slot.
+    pub(crate) unacknowledged: VecDeque<(Lsn, u64)>,
     pub(crate) service: Service,
     /// When the leader last sent a message; `None` if this member is free to elect another.
     pub(crate) last_contact: Option<Time>,
@@ -109,6 +113,7 @@ impl Core {
             rng,
             timers: Timers::default(),
             matched: 0,
+            unacknowledged: VecDeque::new(),
             service: Service::default(),
             last_contact,
             has_led_alone: false,
@@ -174,6 +179,7 @@ impl Core {
 
     /// Promises not to take part in any ballot below this one.
     pub(crate) fn promise(&mut self, ballot: Ballot, out: &mut Vec<Output>) {
+        self.unacknowledged.clear();
         assert!(ballot > self.promised, "promises only grow");
         if ballot.round != self.promised.round {
             self.hard = self.journal.set(ROUND, ballot.round, out);

@@ -322,7 +322,7 @@ impl Paxos {
             Message::Follow { upto, votes, .. } => {
                 self.follow_received(from, (upto, votes), now, out)?
             }
-            Message::Accept { chosen, run } => self.accept_received(link, (chosen, run), out)?,
+            Message::Accept { chosen, run } => self.accept_received((chosen, run), out)?,
             Message::Accepted { upto, .. } => self.accepted(from, upto, now, out)?,
             Message::Chosen { chosen, .. } => self.chosen_upto(chosen, out),
             Message::HandOver { .. } => {
@@ -434,6 +434,7 @@ impl Paxos {
             }
             Input::Durable { upto } => {
                 self.core.journal.durable = self.core.journal.durable.max(upto);
+                self.acknowledge(out);
             }
             Input::DiskFailed { .. } => self.disk_failed(out),
             Input::Checkpointed { at } => {

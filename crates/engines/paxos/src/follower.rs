@@ -60,6 +60,7 @@ impl Paxos {
     fn follow(&mut self, leader: NodeId, link: LinkId, out: &mut Vec<Output>) {
         let core = &mut self.core;
         core.service.follow(leader, link, out);
+        core.unacknowledged.clear();
         core.connectivity.settle();
         core.connectivity.note_leader(leader);
         let epoch = core.promised.round.cast_signed();
@@ -75,6 +76,7 @@ impl Paxos {
     pub(crate) fn send_position(&mut self, link: LinkId, out: &mut Vec<Output>) {
         let core = &mut self.core;
         core.matched = core.matched.max(core.log.chosen());
+        core.unacknowledged.clear();
         let (ballot, upto, votes) = (core.promised, core.matched, core.votes());
         let message = Message::Follow { ballot, upto, votes };
         core.links.send(link, &message, core.journal.lsn, out);
@@ -86,7 +88,6 @@ impl Paxos {
     /// If the run would leave a gap in the log.
     pub(crate) fn accept_received(
         &mut self,
-        link: LinkId,
         (chosen, run): (u64, Run),
         out: &mut Vec<Output>,
     ) -> Result<(), Bad> {
@@ -95,7 +96,7 @@ impl Paxos {
         if core.fetching.is_active() {
             return Ok(()); // nothing is appended while a snapshot is incoming
         }
-        let (first, last, ballot) = (run.first, run.last(), run.ballot);
+        let (first, last) = (run.first, run.last());
         if first > core.matched + 1 || last < first {
             return Err(format!("slots {first} to {last} do not follow slot {}", core.matched));
         }
@@ -109,10 +110,19 @@ impl Paxos {
         // votes. If the run extends past a reconfiguration, one of those records marks the
         // reconfiguration as chosen. This member must not lose that record, because the old members
         // may shut down as soon as this vote counts.
-        let core = &mut self.core;
-        let after = core.journal.lsn;
-        core.links.send(link, &Message::Accepted { ballot, upto: last }, after, out);
+        self.core.unacknowledged.push_back((self.core.journal.lsn, last));
         Ok(())
+    }
+
+    /// Acknowledges the votes that have become durable. A message that waited for the disk in the
+    /// connection would also delay the writes that this member forwards.
+    pub(crate) fn acknowledge(&mut self, out: &mut Vec<Output>) {
+        let core = &mut self.core;
+        let durable = core.unacknowledged.partition_point(|(lsn, _)| *lsn <= core.journal.durable);
+        let last = core.unacknowledged.drain(..durable).next_back();
+        if let (Some((after, upto)), Some((_, link))) = (last, core.service.leader()) {
+            core.links.send(link, &Message::Accepted { ballot: core.promised, upto }, after, out);
+        }
     }
 
     /// Marks slots as chosen up to the leader's last chosen slot, but only as far as this log is
