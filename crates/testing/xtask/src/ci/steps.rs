@@ -162,8 +162,6 @@ fn full(commit: u64) -> Result<Vec<Step>> {
         Binary::Test.path().display()
     );
     steps.extend([
-        // This step replaces the release binary with one that has symbols, so it must follow the
-        // steps that run the release binary.
         step("package", "packaging/test"),
         step("counts", "cargo xtask counts"),
         step("installed", "interop/deployment/install"),
