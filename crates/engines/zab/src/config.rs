@@ -191,7 +191,7 @@ pub struct Durable {
 }
 
 /// The register that holds the largest promised epoch, and the name of its file.
-pub(crate) const ACCEPTED_EPOCH: &str = "acceptedEpoch";
+pub const ACCEPTED_EPOCH: &str = "acceptedEpoch";
 /// The register that holds the last epoch whose initial history this member has, and the name of
 /// its file.
 pub const CURRENT_EPOCH: &str = "currentEpoch";

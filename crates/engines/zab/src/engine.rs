@@ -70,6 +70,19 @@ impl Zab {
         self.become_looking(now, out);
     }
 
+    /// Ends this member's leadership so that the followers elect one of themselves. Returns false,
+    /// and does nothing, unless it leads and the followers are a quorum without it.
+    ///
+    /// This member would win an election, so it tries to join the likely winner instead of voting.
+    /// If that takes too long, it takes part in the election as usual.
+    pub fn step_down(&mut self, now: Time, out: &mut Vec<Output>) -> bool {
+        let Role::Leading(leading) = &self.role else { return false };
+        let Some(next) = leading.likely_successor(&self.core) else { return false };
+        self.core.designated = Some(next);
+        self.ended(Err("this member gives up its leadership".to_owned()), now, out);
+        true
+    }
+
     /// Leaves the current role or election, and begins a new election. A learner that is replacing
     /// its state finishes that first.
     fn start_over(&mut self, reason: String, now: Time, out: &mut Vec<Output>) {

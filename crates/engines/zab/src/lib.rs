@@ -47,7 +47,7 @@ mod voters;
 #[cfg(test)]
 mod tests;
 
-pub use config::{CURRENT_EPOCH, Config, Durable, Limits, ReadLogLimit};
+pub use config::{ACCEPTED_EPOCH, CURRENT_EPOCH, Config, Durable, Limits, ReadLogLimit};
 pub use engine::Zab;
 pub use identity::ENSEMBLE_ID;
 pub use safeguards::Safeguards;

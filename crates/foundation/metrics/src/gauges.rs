@@ -139,6 +139,7 @@ pub struct RingGauges {
 
 /// Which alarms are raised.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a gauge")]
 pub struct AlarmGauges {
     /// The tree is near its share of the memory budget.
     pub memory: bool,
@@ -146,6 +147,8 @@ pub struct AlarmGauges {
     pub disk_space: bool,
     /// A write to the disk has failed.
     pub disk_failure: bool,
+    /// The disk lags behind those of a quorum.
+    pub disk_slow: bool,
 }
 
 /// The quota limits and usage of one namespace (the first component of a path).
@@ -203,6 +206,7 @@ impl Gauges {
             visit("alarm_memory", i64::from(alarms.memory).into());
             visit("alarm_disk_space", i64::from(alarms.disk_space).into());
             visit("alarm_disk_failure", i64::from(alarms.disk_failure).into());
+            visit("alarm_disk_slow", i64::from(alarms.disk_slow).into());
         }
     }
 }
@@ -273,6 +277,7 @@ pub(crate) const OTHER_GAUGES: &[Declared] = &[
     gauge("alarm_memory", "alarms", "1 while the tree is near its share of the memory budget."),
     gauge("alarm_disk_space", "alarms", "1 while the disk is nearly full."),
     gauge("alarm_disk_failure", "alarms", "1 while the server cannot write to its disk."),
+    gauge("alarm_disk_slow", "alarms", "1 while the disk lags behind those of a quorum."),
     gauge("quorum_size", "member", "Number of voters in the ensemble."),
     gauge(
         "differing_settings_count",

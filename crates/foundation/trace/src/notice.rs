@@ -72,6 +72,16 @@ pub enum Notice {
         /// What the membership change is waiting for.
         reason: String,
     },
+    /// The member's disk lacks transactions that were committed too long ago, so the member has
+    /// disconnected its clients.
+    DiskBehind {
+        /// The limit, in milliseconds.
+        limit_ms: u64,
+    },
+    /// The member's disk has caught up, and the member accepts clients again.
+    DiskCaughtUp,
+    /// The leader's disk stays slower than a quorum of the others, so it lets another member lead.
+    SlowLeaderDisk,
     /// The member has refused a client's write because it exceeds a limit.
     WriteRefused {
         /// The client's session.
@@ -88,13 +98,15 @@ pub enum Notice {
 impl Notice {
     pub(crate) fn level(&self) -> Level {
         match self {
-            Notice::Identified { .. } | Notice::VoteRestored => Level::Info,
+            Notice::Identified { .. } | Notice::VoteRestored | Notice::DiskCaughtUp => Level::Info,
             Notice::Diverged { .. } | Notice::FoundedWithout { .. } => Level::Error,
             Notice::VoteSuspended { .. }
             | Notice::Dropped { .. }
             | Notice::TransferTimedOut { .. }
             | Notice::SettingDiffers { .. }
             | Notice::MembersDiffer { .. }
+            | Notice::DiskBehind { .. }
+            | Notice::SlowLeaderDisk
             | Notice::WriteRefused { .. } => Level::Warn,
         }
     }
@@ -128,6 +140,17 @@ impl Notice {
             }
             Notice::SettingDiffers { .. } => "a setting differs between members",
             Notice::MembersDiffer { .. } => "the server lines are not in effect yet",
+            Notice::DiskBehind { .. } => {
+                "this member's disk is too far behind the ensemble, so it sends its clients to other \
+                 members until the disk has caught up"
+            }
+            Notice::DiskCaughtUp => {
+                "this member's disk has caught up, and it accepts clients again"
+            }
+            Notice::SlowLeaderDisk => {
+                "this leader's disk stays slower than those of the others, so it lets another member \
+                 lead"
+            }
             Notice::WriteRefused { .. } => "a write exceeds a limit",
         }
     }
@@ -136,7 +159,8 @@ impl Notice {
         match self {
             Notice::Identified { identity } => write!(f, " identity={identity:016x}"),
             Notice::VoteSuspended { reason } => write!(f, " reason={reason:?}"),
-            Notice::VoteRestored => Ok(()),
+            Notice::VoteRestored | Notice::DiskCaughtUp | Notice::SlowLeaderDisk => Ok(()),
+            Notice::DiskBehind { limit_ms } => write!(f, " limit_ms={limit_ms}"),
             Notice::Diverged { zxid } => write!(f, " zxid={zxid}"),
             Notice::FoundedWithout { peer } => write!(f, " peer={}", peer.0),
             Notice::Dropped { after, last, committed } => {

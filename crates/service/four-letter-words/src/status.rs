@@ -86,10 +86,15 @@ pub struct LinkTest {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Alarm {
-    /// `memory`, `disk_space` or `disk_failure`. Later releases may add names.
+    /// `memory`, `disk_space`, `disk_failure` or `disk_slow`. Later releases may add names.
     pub name: String,
     /// What is wrong, and what to do.
     pub message: String,
+}
+
+impl Alarm {
+    /// The name of the alarm of a member whose disk lags behind those of a quorum.
+    pub const DISK_SLOW: &str = "disk_slow";
 }
 
 impl fmt::Display for Alarm {

@@ -135,6 +135,8 @@ struct Service {
     /// The audit notes for requests in flight; `None` if the audit log is disabled.
     trail: Option<Box<Trail>>,
     divergence: divergence::Divergence,
+    /// See [`Keeper::refuse_clients`].
+    refuses_clients: bool,
 }
 
 /// The tree, the time and the membership at the moment a request is prepared.
@@ -211,6 +213,7 @@ impl Keeper {
             ready: Vec::new(),
             divergence: divergence::Divergence::default(),
             events: Vec::new(),
+            refuses_clients: false,
             trail: config.audit.then(Box::default),
             config,
         };

@@ -262,6 +262,19 @@ pub trait MemberEngine:
     fn successor(&self) -> Option<NodeId> {
         None
     }
+
+    /// Whether every entry that the engine delivers while the member has a role is on the disks of a
+    /// quorum already. The member then need not wait for its own disk.
+    fn delivers_after_quorum(&self) -> bool {
+        false
+    }
+
+    /// Lets another member lead, although this leader keeps running. Returns whether there is one.
+    fn give_up_leadership(&mut self, now: Time, out: &mut Vec<Output>) -> bool {
+        let Some(to) = self.successor() else { return false };
+        self.handle(now, broadcast::Input::TransferRequested { to }, out);
+        true
+    }
 }
 
 /// Offline access to an engine's journal, for `quorate migrate`.

@@ -52,7 +52,7 @@ pub use recovery::{
 };
 pub use replication::{Difference, Relations};
 pub use shared::{OneThread, Served, Shared};
-pub use snapshot::{SnapshotOptions, SnapshotTask};
+pub use snapshot::{End, SnapshotOptions, SnapshotTask};
 pub use totem::Figures as RingFigures;
 pub use transfer::{
     SnapshotError, SnapshotFault, SnapshotProgress, SnapshotReceiver, SnapshotSender,

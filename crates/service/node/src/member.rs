@@ -1,16 +1,16 @@
 //! The member: the service ([`Keeper`]) and the engine as one state machine.
 //!
 //! The service's proposals and messages go to the engine. The engine's deliveries wait in a queue,
-//! `gated`, until the record that they depend on is durable on this server's disk. The deliveries
-//! are then applied while readers are locked out of the tree ([`Shared::write`]). Replies and watch
-//! events reach the connections before that critical section ends, so no client can read a change
-//! before its watchers are notified. Invariant: nothing is applied before the record that it
-//! depends on is durable.
+//! `gated`, until the record that they depend on is durable on this server's disk, unless the member
+//! may [run ahead](run_ahead). The deliveries are then applied while readers are locked out of the
+//! tree ([`Shared::write`]). Replies and watch events reach the connections before that critical
+//! section ends, so no client can read a change before its watchers are notified.
 
 mod dropped;
 mod gates;
 mod limits;
 mod perform;
+mod run_ahead;
 mod settings;
 mod show;
 #[cfg(test)]
@@ -87,6 +87,7 @@ pub struct Member<S> {
     defers: bool,
     sends: Sends,
     durable: Lsn,
+    run_ahead: Option<run_ahead::RunAhead>,
     snapshots: Snapshots,
     /// Whether to take a snapshot as soon as `settled` is true.
     snapshot_wanted: bool,
@@ -171,6 +172,7 @@ impl<S: Shared> Member<S> {
             defers: false,
             sends: Sends::default(),
             durable: Lsn::ZERO,
+            run_ahead: None,
             snapshots: Snapshots::default(),
             snapshot_wanted: replayed,
             settled: false,
@@ -343,6 +345,7 @@ impl<S: Shared> Member<S> {
             }
             self.send(now, out);
             self.perform_engine(now, out);
+            self.review_disk_lag(now);
             if self.transfer.has_discarded && self.stop_unless_fetching(out) {
                 return;
             } else if !self.defers {
@@ -366,6 +369,7 @@ impl<S: Shared> Member<S> {
     /// Releases the frames and deliveries that waited for records up to `upto`.
     fn durable(&mut self, now: Time, upto: Lsn, wall: WallTime, out: &mut Vec<Output>) {
         self.durable = self.durable.max(upto);
+        self.run_ahead.iter_mut().for_each(|it| it.synced(now, upto));
         let leave = |link, sent| {
             out.push(match sent {
                 Sent::Frame(frame) => Output::Send { link, frame },
@@ -418,32 +422,6 @@ impl<S: Shared> Member<S> {
         self.abandon_transfer();
         let input = broadcast::Input::DiskFailed { at: Lsn(self.durable.0 + 1) };
         self.engine.handle(now, input, &mut self.engine_out);
-    }
-
-    /// Whether the last reconfiguration is complete, so that only the new members vote. Until then
-    /// the old members are needed as well.
-    pub fn has_reconfigured(&self) -> bool {
-        self.engine.has_reconfigured()
-    }
-
-    /// The metrics of the Totem ring, or `None` with another engine.
-    pub fn ring(&self) -> Option<totem::Figures> {
-        self.engine.ring()
-    }
-
-    /// Whether this member's log holds transactions or requests.
-    pub fn order(&self) -> Order {
-        self.order
-    }
-
-    /// Calls `take` with the zxid and the bytes of each transaction or request that an output
-    /// writes to the log.
-    pub fn each_item(&self, output: &Output, mut take: impl FnMut(Zxid, &[u8])) {
-        if let Output::Append { at, record, .. } = output {
-            take(*at, record);
-        } else if let Output::Slot { slot, .. } = output {
-            self.engine.each_item(slot, &mut take);
-        }
     }
 }
 

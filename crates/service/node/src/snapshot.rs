@@ -109,6 +109,14 @@ impl<D: Disk> SnapshotTask<D> {
         self.writer.finish(self.options.digest.then_some(digest), last_zxid)
     }
 
+    /// Removes the unfinished file.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn abort(self) -> Result<(), Error> {
+        self.writer.abort()
+    }
+
     /// The values for the file's trailer: the tree's digest and its last transaction.
     pub fn end(tree: &Tree) -> End {
         End { digest: tree.digest_applied(), last_zxid: tree.last_txn() }

@@ -21,16 +21,19 @@ pub(crate) enum Alarm {
     DiskSpace,
     /// A write to the disk has failed, so the server accepts no writes.
     DiskFailure,
+    /// The disk lags behind those of a quorum.
+    DiskSlow,
 }
 
 impl Alarm {
-    const ALL: [Alarm; 3] = [Alarm::Memory, Alarm::DiskSpace, Alarm::DiskFailure];
+    const ALL: [Alarm; 4] = [Alarm::Memory, Alarm::DiskSpace, Alarm::DiskFailure, Alarm::DiskSlow];
 
     fn name(self) -> &'static str {
         match self {
             Alarm::Memory => "memory",
             Alarm::DiskSpace => "disk_space",
             Alarm::DiskFailure => "disk_failure",
+            Alarm::DiskSlow => four_letter_words::Alarm::DISK_SLOW,
         }
     }
 }
@@ -45,7 +48,7 @@ impl Alarms {
         let before = std::mem::replace(&mut lock(&self.0)[alarm as usize], message.clone());
         let name = alarm.name();
         match (before, message, alarm) {
-            (None, Some(message), Alarm::DiskSpace) => {
+            (None, Some(message), Alarm::DiskSpace | Alarm::DiskSlow) => {
                 tracing::warn!(alarm = name, "alarm raised: {message}");
             }
             (None, Some(message), Alarm::Memory | Alarm::DiskFailure) => {
@@ -71,8 +74,9 @@ impl Alarms {
     }
 
     pub(crate) fn gauges(&self) -> AlarmGauges {
-        let [memory, disk_space, disk_failure] = lock(&self.0).each_ref().map(Option::is_some);
-        AlarmGauges { memory, disk_space, disk_failure }
+        let [memory, disk_space, disk_failure, disk_slow] =
+            lock(&self.0).each_ref().map(Option::is_some);
+        AlarmGauges { memory, disk_space, disk_failure, disk_slow }
     }
 }
 

@@ -32,23 +32,22 @@ mod samples;
 
 pub(crate) use deadline::Deadline;
 pub(crate) use memory_guard::MemoryGuard;
-pub(crate) use pace::Pace;
+pub(crate) use pace::{Pace, RunAheadLimits, SLOW_COMMIT};
 
 use crate::clock::Clock;
+use crate::commit_queue::{Commit, CommitQueue};
 use crate::counters::{Counters, millis};
-use crate::events::{self, Refusals};
+use crate::events::Refusals;
 use crate::failure::Failure;
 use crate::hub::{Hub, SharedHub};
 use crate::inbox::{Inbox, Waiting};
-use crate::ledger::Ledger;
-use crate::limit_log::LimitReached;
 use crate::peers::{LinkEvent, Peers};
 use crate::published::Published;
 use crate::reads::Read;
 use crate::restore;
 use crate::standing::RoleTracker;
 use crate::tree_source::TreeSource;
-use base::{Machine, Time, Zxid};
+use base::{Lsn, Machine, Time, Zxid};
 use broadcast::LinkId;
 use commits::{Batch, Syncing};
 use config::Ensemble;
@@ -58,8 +57,8 @@ use latencies::Latencies;
 use node::{Input, Member, Order, Output, PeerState, SnapshotOptions};
 use samples::Samples;
 use std::sync::Arc;
+use std::sync::mpsc::Sender;
 use std::time::Duration;
-use trace::{Ensemble as Happening, Event};
 use tree::Tree;
 use wire::quorum::Address;
 
@@ -67,10 +66,10 @@ use wire::quorum::Address;
 /// one thread drives it at a time.
 pub(crate) struct Driver {
     pub(crate) member: Member<SharedHub>,
-    journal: Option<Box<dyn Ledger>>,
+    journal: Option<CommitQueue>,
     /// A journal that has failed. Dropping it may block on the disk, so that is deferred to
     /// [`Driver::close`], when the server stops.
-    failed_journal: Option<Box<dyn Ledger>>,
+    failed_journal: Option<CommitQueue>,
     /// Declared before `hub`, so that a stopping server closes its connections before it frees its
     /// tree. A Totem ring waits for this member until they are closed.
     peers: Peers,
@@ -90,8 +89,13 @@ pub(crate) struct Driver {
     held: Vec<LinkEvent>,
     /// The records appended to the journal since the last commit began.
     batch: Batch,
-    /// The commit in progress on the `log-sync` thread, for its metrics.
+    /// The commit in progress, for its metrics.
     syncing: Option<Syncing>,
+    /// The snapshot that waits for a record to become durable.
+    log_waiter: Option<(Lsn, Sender<()>)>,
+    run_ahead: RunAheadLimits,
+    /// When the disk last lagged enough for an alarm, while that alarm is raised.
+    disk_slow_at: Option<Time>,
     published: Arc<Published>,
     clock: Clock,
     sync_warning: Duration,
@@ -121,7 +125,7 @@ pub(crate) struct Parts {
     pub(crate) member: Member<SharedHub>,
     /// The initial outputs, which the member's recovery returned.
     pub(crate) outputs: Vec<Output>,
-    pub(crate) journal: Box<dyn Ledger>,
+    pub(crate) journal: CommitQueue,
     pub(crate) hub: Arc<Hub>,
     pub(crate) peers: Peers,
     pub(crate) ensemble: Option<Box<Ensemble>>,
@@ -131,13 +135,15 @@ pub(crate) struct Parts {
     pub(crate) published: Arc<Published>,
     pub(crate) failure: Failure,
     pub(crate) memory_guard: MemoryGuard,
+    pub(crate) run_ahead: RunAheadLimits,
 }
 
 impl Driver {
     /// Creates the driver, and performs the outputs of the member's recovery.
     pub(crate) fn new(parts: Parts) -> Driver {
-        let Parts { member, outputs, journal, hub, mut peers, ensemble, .. } = parts;
-        let Parts { clock, sync_warning, published, failure, memory_guard, .. } = parts;
+        let Parts { mut member, outputs, journal, hub, mut peers, ensemble, .. } = parts;
+        let Parts { clock, sync_warning, published, failure, memory_guard, run_ahead, .. } = parts;
+        member.allow_run_ahead(run_ahead.time, run_ahead.bytes);
         let every = ensemble.as_ref().and_then(|ensemble| ensemble.measured_acks);
         let samples = Samples::new(every);
         let keeps_nothing = ensemble.as_ref().is_some_and(|ensemble| ensemble.keeps_nothing());
@@ -156,6 +162,9 @@ impl Driver {
             held: Vec::new(),
             batch: Batch::default(),
             syncing: None,
+            log_waiter: None,
+            disk_slow_at: None,
+            run_ahead,
             published,
             clock,
             sync_warning,
@@ -177,12 +186,14 @@ impl Driver {
     }
 
     /// Drives one round: prepares everything in the inbox, makes it durable, applies it and
-    /// replies. Returns whether the inbox contained a timer expiry.
-    ///
-    /// With [`Pace::Overlapped`], the fsync of a large batch may still be running when this
-    /// returns. [`Driver::has_more`] is then true, and the caller must drive another such round.
-    pub(crate) fn round(&mut self, inbox: &Inbox, pace: Pace) -> bool {
-        let started = self.clock.now();
+    /// replies. Returns whether the inbox contained a timer expiry, and perhaps a commit. The caller
+    /// must run that, and then call [`Driver::resume`].
+    pub(crate) fn round(
+        &mut self,
+        inbox: &Inbox,
+        pace: Pace,
+        started: Time,
+    ) -> (bool, Option<Commit>) {
         self.guard_memory(started);
         let facts = std::mem::take(&mut self.facts);
         let waiting = inbox.take(self.member.spare(), facts);
@@ -212,10 +223,18 @@ impl Driver {
             self.count_ring();
             std::iter::from_fn(|| self.member.take_notice()).for_each(crate::events::notice);
         }
-        match pace {
-            Pace::Overlapped => self.overlap(inbox),
-            Pace::Whole => self.commit_all(),
-        }
+        let commit = self.commit_at(pace);
+        self.end_round(inbox, started);
+        (timer, commit)
+    }
+
+    /// Completes the round that has returned a commit.
+    pub(crate) fn resume(&mut self, inbox: &Inbox, started: Time) {
+        self.finish_commit(Duration::ZERO);
+        self.end_round(inbox, started);
+    }
+
+    fn end_round(&mut self, inbox: &Inbox, started: Time) {
         self.apply_deferred();
         self.peers.flush(); // a disk failure also produces messages
         inbox.member_has(self.member.keeper().outstanding());
@@ -224,6 +243,7 @@ impl Driver {
         let ended = self.clock.now();
         if ended.since(self.published_at) >= PUBLISH_EVERY {
             self.sample_contact();
+            self.review_disk_alarm(ended);
             self.published_at = ended;
             self.publish();
         }
@@ -232,12 +252,11 @@ impl Driver {
             // must not expire before those pings are read.
             self.member.hold_expiry(ended + GRACE);
         }
-        timer
     }
 
-    /// Whether an fsync is in progress, or appended records still need one.
+    /// Whether appended records need a commit that could begin now.
     pub(crate) fn has_more(&self) -> bool {
-        self.journal.as_ref().is_some_and(|journal| journal.is_syncing() || journal.is_dirty())
+        self.journal.as_ref().is_some_and(CommitQueue::is_dirty) && !self.is_committing()
     }
 
     /// Passes the events of peer connections to the local state machine. This runs before the
@@ -346,15 +365,14 @@ impl Driver {
 
     /// Closes the journal, which may block on the disk. Nothing can be written after that.
     pub(crate) fn close(&mut self) {
-        self.journal = None;
-        self.failed_journal = None;
+        (self.journal, self.failed_journal, self.log_waiter) = (None, None, None);
     }
 
     /// Takes the disk reads that the member has requested and that can start now. A reload of the
     /// tree must wait until all appended records are durable.
     pub(crate) fn take_reads_due(&mut self) -> Vec<Read> {
-        let has_more = self.has_more();
-        let is_due = |read: &mut Read| !has_more || matches!(read, Read::Log { .. });
+        let is_durable = !self.has_more() && !self.is_committing();
+        let is_due = |read: &mut Read| is_durable || matches!(read, Read::Log { .. });
         self.reads_due.extract_if(.., is_due).collect()
     }
 
@@ -431,50 +449,6 @@ impl Driver {
 
     fn count(&self, act: impl FnOnce(&mut metrics::Counters)) {
         self.published.counters(|counters| act(&mut counters.metrics.counters));
-    }
-
-    fn happened(&mut self, event: &Event) {
-        if let Some(reached) = LimitReached::of(event) {
-            return self.published.limit_log.log(reached);
-        }
-        if matches!(event, Event::SessionExpired { .. }) {
-            self.count(|counters| counters.stale_sessions_expired += 1);
-        }
-        if matches!(event, Event::SessionAsked { .. }) {
-            self.count(|counters| counters.revalidate_count += 1);
-        }
-        if let Event::Ensemble(moved) = event
-            && let Some(status) = self.member.status()
-        {
-            self.count_decided();
-            self.count_ring();
-            let now = self.clock.now();
-            let wall = self.clock.wall();
-            crate::sync::lock(&self.published.elections).note(moved, status.leader, wall);
-            let journey = &mut self.journey;
-            self.published.counters(|counters| {
-                journey.happened(moved, &status, now, counters);
-            });
-        }
-        if matches!(event, Event::ReadOnlyBegan | Event::ReadOnlyEnded) {
-            let reads_only = self.member.keeper().is_read_only();
-            self.journey.reads_only(reads_only.then(|| self.clock.now()));
-        }
-        let moves = matches!(
-            event,
-            Event::Ensemble(_)
-                | Event::DiskFailed { .. }
-                | Event::ReadOnlyBegan
-                | Event::ReadOnlyEnded
-        );
-        if moves {
-            self.publish();
-        }
-        if let Event::Ensemble(Happening::LinkRefused { link, .. }) = event {
-            let remote = self.peers.remote(LinkId(*link));
-            return self.refusals.log(event, remote);
-        }
-        events::log(event);
     }
 }
 

@@ -93,7 +93,7 @@ fn at(service: &Service, zxid: Zxid) -> Result<Snapshot, String> {
     let folder = StagingDir::named(data_dir, STAGING_DIR).map_err(|error| error.to_string())?;
     let dir = folder.dirs().snapshots();
     // Like any snapshot, this one pauses regularly to leave disk time for the log.
-    let taken = snapshots::take(&Hub::new(tree), &StdDisk, &dir, settings.snapshot());
+    let taken = snapshots::take(&Hub::new(tree), &StdDisk, &dir, settings.snapshot(), &|| true);
     let taken = taken.map_err(|(_, error)| error.to_string())?;
     opened(&dir, taken).map_err(|error| error.to_string())
 }

@@ -98,6 +98,9 @@ impl Handle {
         }
         match service.mode() {
             Some(mode) => Health::Serves(mode.name()),
+            None if let Some(message) = service.published.alarms.message(Alarm::DiskSlow) => {
+                Health::Waits(format!("not serving clients: {message}"))
+            }
             None => Health::Waits(match service.published.standing() {
                 Some(standing) => format!("not serving clients: {}", standing.peer_state()),
                 None => "the server has not found its ensemble yet".to_owned(),

@@ -83,6 +83,11 @@ impl Inbox {
         self.is_pending.store(true, Ordering::SeqCst);
     }
 
+    /// Records that a commit has ended in the background.
+    pub(crate) fn commit_ended(&self) {
+        self.is_pending.store(true, Ordering::SeqCst);
+    }
+
     /// Whether work is pending for the member.
     pub(crate) fn is_pending(&self) -> bool {
         self.is_pending.load(Ordering::SeqCst)

@@ -1,18 +1,15 @@
-//! The journal with its two helper threads: `log-space` preallocates log space, and `log-sync`
-//! fsyncs the log while the member continues.
+//! The journal with its helper thread `log-space`, which preallocates log space and removes old
+//! files. An fsync is faster on a preallocated log file.
 //!
-//! Both threads hide disk latency. An fsync is faster on a preallocated log file, and the service
-//! can prepare further requests while an fsync runs.
-//!
-//! Invariant: a job is either still with its helper thread, or has finished and its result awaits
-//! collection, never both. Dropping the ledger joins both threads and closes the journal's files,
-//! so nothing writes to those files afterwards.
+//! Invariant: a job is either still with the helper thread, or has finished and its result awaits
+//! collection, never both. Dropping the ledger joins the thread and closes the journal's files, so
+//! nothing writes to those files afterwards.
 
 use node::{Chore, ChoreDone, Output, Progress, Recorder, SnapshotOptions};
 use std::io;
-use std::sync::mpsc::{Receiver, Sender, TryRecvError, channel};
-use std::thread::{JoinHandle, Thread};
-use storage::{Disk, Error, SyncDone, SyncJob};
+use std::sync::mpsc::{Receiver, Sender, channel};
+use std::thread::JoinHandle;
+use storage::{Disk, Error};
 use tree::Tree;
 
 /// A [`Recorder`] on any kind of disk, so that the driver needs no type parameter for it.
@@ -23,31 +20,16 @@ pub(crate) trait Ledger: Send {
     fn install(&mut self, tree: &Tree, options: SnapshotOptions) -> Result<(), Error>;
     /// As [`Recorder::commit`].
     fn commit(&mut self) -> Result<Progress, Error>;
-    /// Starts a commit on the `log-sync` thread. If this returns `Idle`, call
-    /// [`Ledger::end_commit`] to get the result.
-    fn begin_commit(&mut self) -> Result<Progress, Error>;
-    /// Finishes a started commit. Returns `Idle` if `waits` is `No` and the fsync is still running.
-    fn end_commit(&mut self, waits: Waits) -> Result<Progress, Error>;
-    /// Whether a commit is in progress.
-    fn is_syncing(&self) -> bool;
     /// Whether there is something to commit.
     fn is_dirty(&self) -> bool;
     /// The size of the current file in bytes, for log messages.
     fn file_size(&self) -> u64;
 }
 
-/// Whether [`Ledger::end_commit`] blocks until the sync has finished, or only polls.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Waits {
-    Yes,
-    No,
-}
-
-/// A journal with its helper threads.
+/// A journal with its helper thread.
 pub(crate) struct DiskLedger<D: Disk> {
     journal: Recorder<D>,
     chores: Helper<Chore<D>, ChoreDone<D::File>>,
-    syncs: Helper<SyncJob<D::File>, SyncDone<D::File>>,
     /// A background job's error that was fatal for the journal. See [`DiskLedger::check_chores`].
     chore_error: Option<Error>,
     /// Whether commits are waiting because the process or the system is out of file descriptors.
@@ -55,23 +37,22 @@ pub(crate) struct DiskLedger<D: Disk> {
     lacks_files: bool,
 }
 
-/// A thread that runs jobs sequentially. After each job it unparks the thread that submitted it.
+/// A thread that runs jobs sequentially.
 struct Helper<J, R> {
-    jobs: Option<Sender<(J, Thread)>>,
+    jobs: Option<Sender<J>>,
     results: Receiver<R>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl<J: Send + 'static, R: Send + 'static> Helper<J, R> {
     fn start(name: &str, act: impl Fn(J) -> R + Send + 'static) -> io::Result<Helper<J, R>> {
-        let (jobs, to_do) = channel::<(J, Thread)>();
+        let (jobs, to_do) = channel::<J>();
         let (done, results) = channel();
         let thread = std::thread::Builder::new().name(name.to_owned()).spawn(move || {
-            for (job, asker) in to_do {
+            for job in to_do {
                 if done.send(act(job)).is_err() {
                     return; // the ledger was dropped
                 }
-                asker.unpark();
             }
         })?;
         Ok(Helper { jobs: Some(jobs), results, thread: Some(thread) })
@@ -82,9 +63,9 @@ impl<J, R> Helper<J, R> {
     /// Submits a job. Returns the job if the thread has exited.
     fn give(&mut self, job: J) -> Result<(), J> {
         let Some(jobs) = &self.jobs else { return Err(job) };
-        jobs.send((job, std::thread::current())).map_err(|back| {
+        jobs.send(job).map_err(|back| {
             self.jobs = None;
-            back.0.0
+            back.0
         })
     }
 
@@ -101,15 +82,13 @@ where
     D: Disk + Send + 'static,
     D::File: 'static,
 {
-    /// Starts the helper threads for `journal`, whose files are on `disk`.
+    /// Starts the helper thread for `journal`, whose files are on `disk`.
     ///
     /// # Errors
     /// If a thread cannot be spawned.
     pub(crate) fn start(disk: D, journal: Recorder<D>) -> io::Result<DiskLedger<D>> {
         let chores = Helper::start("log-space", move |chore: Chore<D>| chore.perform(&disk))?;
-        let syncs = Helper::start("log-sync", SyncJob::perform)?;
-        let mut ledger =
-            DiskLedger { journal, chores, syncs, chore_error: None, lacks_files: false };
+        let mut ledger = DiskLedger { journal, chores, chore_error: None, lacks_files: false };
         ledger.look_ahead();
         Ok(ledger)
     }
@@ -177,12 +156,6 @@ impl<D: Disk> DiskLedger<D> {
             }
         }
     }
-
-    fn ended(&mut self, done: SyncDone<D::File>) -> Result<Progress, Error> {
-        let progress = self.journal.end_sync(done);
-        self.look_ahead();
-        progress
-    }
 }
 
 impl<D> Ledger for DiskLedger<D>
@@ -213,38 +186,6 @@ where
         self.defer_if_out_of_files(progress)
     }
 
-    fn begin_commit(&mut self) -> Result<Progress, Error> {
-        self.await_space();
-        self.check_chores()?;
-        let job = match self.journal.begin_sync() {
-            Ok(Some(job)) => job,
-            Ok(None) => {
-                return self.defer_if_out_of_files(Ok(Progress::Durable(self.journal.durable())));
-            }
-            Err(error) => return self.defer_if_out_of_files(Err(error)),
-        };
-        match self.syncs.give(job) {
-            Ok(()) => Ok(Progress::Idle),
-            Err(job) => self.ended(job.perform()), // the thread has exited: sync inline
-        }
-    }
-
-    fn end_commit(&mut self, waits: Waits) -> Result<Progress, Error> {
-        let result = match waits {
-            Waits::Yes => self.syncs.results.recv().map_err(|_| TryRecvError::Disconnected),
-            Waits::No => self.syncs.results.try_recv(),
-        };
-        match result {
-            Ok(done) => self.ended(done),
-            Err(TryRecvError::Empty) => Ok(Progress::Idle),
-            Err(TryRecvError::Disconnected) => Err(Error::Poisoned), // the thread panicked
-        }
-    }
-
-    fn is_syncing(&self) -> bool {
-        self.journal.is_syncing()
-    }
-
     fn is_dirty(&self) -> bool {
         self.journal.is_dirty()
     }
@@ -256,12 +197,8 @@ where
 
 impl<D: Disk> Drop for DiskLedger<D> {
     fn drop(&mut self) {
-        self.syncs.end();
         self.chores.end();
         self.take_results();
-        while let Ok(done) = self.syncs.results.try_recv() {
-            let _ = self.journal.end_sync(done); // so a failed sync is not retried below
-        }
         if let Err(error) = self.journal.close() {
             tracing::debug!(%error, "unused preallocated space will be released at the next start");
         }
@@ -277,10 +214,9 @@ mod tests {
     #[test]
     fn the_next_write_or_commit_reports_why_a_background_job_failed() {
         type Operation = fn(&mut dyn Ledger) -> Option<Error>;
-        let operations: [(&str, Operation); 3] = [
+        let operations: [(&str, Operation); 2] = [
             ("perform", |ledger| ledger.perform(Output::Roll).err()),
             ("commit", |ledger| ledger.commit().err()),
-            ("begin_commit", |ledger| ledger.begin_commit().err()),
         ];
         for (name, operation) in operations {
             let dir = tempfile::tempdir().unwrap();

@@ -1,6 +1,5 @@
 //! Disk reads that the member requests. Each runs on its own thread, because they are slow.
 
-use crate::driver::Pace;
 use crate::peers::LinkEvent;
 use crate::service::Service;
 use base::Zxid;
@@ -47,7 +46,7 @@ impl Reads {
         let thread = std::thread::Builder::new().name("log-read".to_owned());
         let spawned = thread.spawn(move || {
             for_thread.inbox.tell(LinkEvent::Answer(perform(read)));
-            while for_thread.drive(Pace::Whole) {}
+            while for_thread.drive_or_delegate() {}
         });
         if let Err(error) = spawned {
             let input = read.failed(format!("cannot start a thread: {error}"));

@@ -8,6 +8,8 @@
 //! the worker returns. Reads and four-letter words are therefore answered however slow the disk is,
 //! even with a single worker. If commits stay slow, [`crate::journalist`] takes over driving the
 //! member.
+//!
+//! This thread also notices that an [inline commit](crate::inline_commit) is overdue.
 
 use crate::service::{Service, Worker};
 use std::future::{Future, poll_fn};
@@ -61,13 +63,18 @@ impl Relief {
     /// Runs `act`, which may be slow. Meanwhile the worker is marked as being outside its runtime.
     pub(crate) fn away<R>(&self, worker: &Worker, act: impl FnOnce() -> R) -> R {
         worker.absences.changes.fetch_add(1, Ordering::SeqCst);
-        if self.is_asleep.load(Ordering::SeqCst) {
-            self.wake();
-        }
+        self.wake_if_asleep();
         let result = act();
         worker.absences.changes.fetch_add(1, Ordering::SeqCst);
         worker.absences.back.notify_one();
         result
+    }
+
+    /// Makes sure that the thread checks on something that has just begun.
+    pub(crate) fn wake_if_asleep(&self) {
+        if self.is_asleep.load(Ordering::SeqCst) {
+            self.wake();
+        }
     }
 
     fn wake(&self) {
@@ -84,16 +91,23 @@ impl Relief {
 
     /// Waits until a worker has been outside its runtime for too long. Returns the worker's index
     /// and the counter value that identifies this absence; `None` if the thread must stop.
-    fn find(&self, workers: &[Arc<Worker>], seen: &mut Vec<u64>) -> Option<(usize, u64)> {
-        let mut quiet = 0;
+    fn find(&self, service: &Service, seen: &mut Vec<u64>) -> Option<(usize, u64)> {
+        let (workers, mut quiet, mut last_commit) = (&service.workers, 0, None);
         while !self.is_ending.load(Ordering::SeqCst) {
+            let commit = service.inline_commit.running();
+            if let Some(commit) =
+                commit.filter(|_| std::mem::replace(&mut last_commit, commit) == commit)
+                && service.inline_commit.declare_overdue(commit)
+            {
+                workers[0].kick.notify_one();
+            }
             let now = workers.iter().map(|worker| worker.absences.changes.load(Ordering::SeqCst));
             let now: Vec<u64> = now.collect();
             let stays = |at: &usize| now[*at] % 2 == 1 && seen.get(*at) == Some(&now[*at]);
             if let Some(at) = (0..now.len()).find(stays) {
                 return Some((at, now[at]));
             }
-            quiet = if *seen == now { quiet + 1 } else { 0 };
+            quiet = if *seen == now && commit.is_none() { quiet + 1 } else { 0 };
             *seen = now;
             if quiet < IDLE_CHECKS_MAX {
                 std::thread::park_timeout(CHECK_INTERVAL);
@@ -102,7 +116,9 @@ impl Relief {
             // If a worker left its runtime before this flag was set, the check below detects that.
             // A worker that leaves later sees the flag and wakes this thread.
             self.is_asleep.store(true, Ordering::SeqCst);
-            if workers.iter().all(|worker| worker.absences.current().is_none()) {
+            if workers.iter().all(|worker| worker.absences.current().is_none())
+                && service.inline_commit.running().is_none()
+            {
                 std::thread::park();
             }
             self.is_asleep.store(false, Ordering::SeqCst);
@@ -122,8 +138,8 @@ pub(crate) fn start(
     let thread = std::thread::Builder::new().name("relief".to_owned()).spawn(move || {
         let Service { relief, workers, .. } = &*for_thread;
         let mut seen = Vec::new();
-        while let Some((at, absence)) = relief.find(workers, &mut seen) {
-            runtimes[at].block_on(stand_in(&workers[at], absence));
+        while let Some((at, absence)) = relief.find(&for_thread, &mut seen) {
+            runtimes[at].block_on(stand_in(&for_thread, &workers[at], absence));
         }
     })?;
     service.relief.thread.get_or_init(|| thread.thread().clone());
@@ -131,14 +147,29 @@ pub(crate) fn start(
 }
 
 /// Serves a worker's connections until the worker returns. Meanwhile, write requests from these
-/// connections wait in the inbox.
-async fn stand_in(worker: &Worker, absence: u64) {
+/// connections wait in the inbox, unless the worker has released the driver.
+async fn stand_in(service: &Service, worker: &Worker, absence: u64) {
     let (mut wakes, mut over) = (pin!(worker.wakes.run()), pin!(worker.absences.is_over(absence)));
-    poll_fn(|cx| match wakes.as_mut().poll(cx) {
-        Poll::Ready(()) => Poll::Ready(()),
-        Poll::Pending => over.as_mut().poll(cx),
+    let mut kicks = pin!(forward_kicks(service, worker));
+    poll_fn(|cx| {
+        let _endless: [Poll<()>; 2] = [wakes.as_mut().poll(cx), kicks.as_mut().poll(cx)];
+        over.as_mut().poll(cx)
     })
     .await;
+}
+
+/// Has the `journalist` thread do the work that an absent worker is asked to do.
+async fn forward_kicks(service: &Service, worker: &Worker) {
+    loop {
+        // The worker may begin its commit only now, after the last kick.
+        if let Some(commit) = service.inline_commit.running() {
+            service.inline_commit.declare_overdue(commit);
+        }
+        if service.inbox.is_pending() {
+            service.journalist.wake();
+        }
+        let _ = tokio::time::timeout(CHECK_INTERVAL, worker.kick.notified()).await;
+    }
 }
 
 /// The interval between two checks. A worker that is in the same round at two consecutive checks

@@ -17,6 +17,7 @@ pub use error::StartError;
 
 use crate::alarms;
 use crate::clock::Clock;
+use crate::commit_queue::CommitQueue;
 use crate::configuration;
 use crate::connection::Handshakes;
 use crate::counters::millis;
@@ -27,6 +28,7 @@ use crate::failure::Failure;
 use crate::handle::Handle;
 use crate::hub::{Hub, SharedHub};
 use crate::inbox::Inbox;
+use crate::inline_commit::InlineCommit;
 use crate::journalist::{self, Journalist};
 use crate::ledger::DiskLedger;
 use crate::limits::{Limits, ResourceLimits};
@@ -375,17 +377,18 @@ where
     )?;
     let memory_guard = MemoryGuard::install(&mut member, &settings, &published);
     engine::set_file(&mut member, &settings, clock.now(), &mut outputs);
+    let (inbox, failure) = (Arc::new(Inbox::default()), Failure::default());
     let journal = DiskLedger::start(disk.clone(), recovered::journal(disk, &settings, slots))
+        .and_then(|journal| CommitQueue::start(Box::new(journal), Arc::clone(&inbox)))
         .map_err(StartError::System)?;
     published.counters(|counters| count_start(&mut counters.metrics, &took, restored.replayed));
-    let (inbox, failure) = (Arc::new(Inbox::default()), Failure::default());
     let workers: Vec<_> = places.iter().map(|place| Arc::clone(&place.worker)).collect();
     let peer_tls = peers.tls.clone();
     let home = Arc::new(LinkContext::new(Arc::clone(&inbox), places, peers));
     let driver = Driver::new(Parts {
         member,
         outputs,
-        journal: Box::new(journal),
+        journal,
         hub: Arc::clone(&hub),
         peers: Peers::new(Arc::clone(&home)),
         ensemble: settings.config.ensemble.clone().map(Box::new),
@@ -394,6 +397,7 @@ where
         published: Arc::clone(&published),
         failure: failure.clone(),
         memory_guard,
+        run_ahead: settings.run_ahead(),
     });
     let reads = recovered::reads(disk.clone(), &settings);
     let service = Arc::new(Service {
@@ -405,6 +409,7 @@ where
         driver: Mutex::new(driver),
         published,
         journalist: Journalist::default(),
+        inline_commit: InlineCommit::default(),
         relief: Relief::default(),
         deadline: Deadline::default(),
         earlier: Notify::new(),

@@ -5,12 +5,14 @@
 //! lock, the holder also picks up the new work, so no worker ever waits for another worker's round.
 
 use crate::clock::Clock;
+use crate::commit_queue::Commit;
 use crate::connection::Handshakes;
 use crate::counters::Counters;
-use crate::driver::{Deadline, Driver, Pace};
+use crate::driver::{Deadline, Driver, Pace, SLOW_COMMIT};
 use crate::failure::Failure;
 use crate::hub::Hub;
 use crate::inbox::Inbox;
+use crate::inline_commit::InlineCommit;
 use crate::journalist::Journalist;
 use crate::limit_log::LimitReached;
 use crate::limits::Limits;
@@ -48,6 +50,7 @@ pub(crate) struct Service {
     pub(crate) driver: Mutex<Driver>,
     pub(crate) published: Arc<Published>,
     pub(crate) journalist: Journalist,
+    pub(crate) inline_commit: InlineCommit,
     pub(crate) relief: Relief,
     pub(crate) deadline: Deadline,
     /// Wakes the member's timer task in two cases: when the deadline has moved earlier, and when
@@ -171,22 +174,48 @@ impl Service {
     /// No work is lost: a thread that fails to get the lock has already put its work in the inbox,
     /// and the lock holder checks the inbox after releasing the lock.
     pub(crate) fn drive(self: &Arc<Self>, pace: Pace) -> bool {
+        if self.inline_commit.is_overdue() == Some(false) {
+            return false;
+        }
         let mut driver = match self.driver.try_lock() {
             Ok(driver) => driver,
             Err(TryLockError::WouldBlock) => return false,
             Err(TryLockError::Poisoned(poisoned)) => must(Err(poisoned)),
         };
-        self.round(&mut driver, pace);
+        let pace = if self.inline_commit.running().is_some() { Pace::WithoutCommit } else { pace };
+        let started = self.clock.now();
+        if let Some(commit) = self.round(&mut driver, pace, started) {
+            self.inline_commit.toggle();
+            drop(driver);
+            self.relief.wake_if_asleep();
+            commit.run();
+            driver = lock(&self.driver);
+            self.inline_commit.toggle();
+            let _stop = StopOnPanic::new(MEMBER_PANICKED);
+            driver.resume(&self.inbox, started);
+            self.follow_up(&mut driver, false);
+        }
         let has_more = driver.has_more();
         drop(driver);
         // A thread that failed to get the lock has left its work in the inbox.
         has_more || self.inbox.is_pending()
     }
 
+    /// Drives the member for one round, or leaves the round to the `journalist` thread if the disk is
+    /// slow. Returns whether the caller must drive another round.
+    pub(crate) fn drive_or_delegate(self: &Arc<Self>) -> bool {
+        // An overdue commit may be that thread's own.
+        let is_overdue = self.inline_commit.is_overdue() == Some(true);
+        if !is_overdue && self.disk_is_slow() && self.journalist.wake() {
+            return false;
+        }
+        self.drive(Pace::Inline)
+    }
+
     /// Whether the `journalist` thread should drive the next round instead of a worker. A worker
     /// serves no connections while it waits for the disk. If there are many connections, at least
     /// one of them would always be kept waiting, so a lower threshold then defines a slow commit.
-    pub(crate) fn disk_is_slow(&self) -> bool {
+    fn disk_is_slow(&self) -> bool {
         let commit = self.published.commit();
         commit > SLOW_COMMIT || (commit > MEDIUM_COMMIT && self.limits.open() > CONNECTIONS_FEW)
     }
@@ -196,7 +225,7 @@ impl Service {
     pub(crate) fn settle(self: &Arc<Self>) {
         loop {
             let mut driver = lock(&self.driver);
-            self.round(&mut driver, Pace::Whole);
+            self.round(&mut driver, Pace::Whole, self.clock.now());
             let has_more = driver.has_more();
             drop(driver);
             if !self.inbox.is_pending() {
@@ -256,9 +285,15 @@ impl Service {
         self.published.standing()
     }
 
-    fn round(self: &Arc<Self>, driver: &mut Driver, pace: Pace) {
-        let _stop = StopOnPanic::new("the member panicked");
-        let timer = driver.round(&self.inbox, pace);
+    fn round(self: &Arc<Self>, driver: &mut Driver, pace: Pace, now: Time) -> Option<Commit> {
+        let _stop = StopOnPanic::new(MEMBER_PANICKED);
+        let (timer, commit) = driver.round(&self.inbox, pace, now);
+        self.follow_up(driver, timer);
+        commit
+    }
+
+    /// Starts the work that the member has asked for, and sets its timer.
+    fn follow_up(self: &Arc<Self>, driver: &mut Driver, timer: bool) {
         if driver.take_snapshot_due() {
             self.snapshots.start(self);
         }
@@ -321,9 +356,7 @@ impl Service {
     }
 }
 
-/// While commits take longer than this, the `journalist` thread drives the member instead of the
-/// workers.
-const SLOW_COMMIT: Duration = Duration::from_millis(5);
+const MEMBER_PANICKED: &str = "the member panicked";
 /// Replaces `SLOW_COMMIT` on a server with more than `CONNECTIONS_FEW` connections. Waking another
 /// thread takes far less time than this.
 const MEDIUM_COMMIT: Duration = Duration::from_micros(300);

@@ -5,7 +5,7 @@
 //! snapshot.
 
 use crate::counters::millis;
-use crate::driver::Pace;
+use crate::driver::Driver;
 use crate::hub::Hub;
 use crate::service::Service;
 use crate::sync::{lock, must};
@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use storage::Disk;
 
 /// Takes one snapshot of the hub's tree. Returns its zxid or, on failure, its zxid and the reason.
-type Take = dyn Fn(&Hub) -> Result<Zxid, (Zxid, storage::Error)> + Send + Sync;
+type Take = dyn Fn(&Hub, &dyn Fn() -> bool) -> Result<Zxid, (Zxid, storage::Error)> + Send + Sync;
 
 /// Takes snapshots on some disk, one at a time.
 pub(crate) struct Snapshots {
@@ -36,7 +36,9 @@ impl Snapshots {
     where
         D: Disk + Send + Sync + 'static,
     {
-        let take = Arc::new(move |hub: &Hub| take(hub, &disk, &dir, options));
+        let take = Arc::new(move |hub: &Hub, await_log: &dyn Fn() -> bool| {
+            take(hub, &disk, &dir, options, await_log)
+        });
         Snapshots { take: Some(take), ended: Mutex::default(), one_ended: Condvar::new() }
     }
 
@@ -95,8 +97,12 @@ impl Snapshots {
     /// Takes the snapshot that the member expects, and reports the result to it.
     fn run(&self, service: &Arc<Service>) -> Result<Zxid, String> {
         let started = Instant::now();
+        let await_log = || {
+            service.settings.config.ensemble.is_none()
+                || service.look(Driver::when_log_has_tree).recv().is_ok()
+        };
         let taken = match &self.take {
-            Some(take) => take(&service.hub),
+            Some(take) => take(&service.hub, &await_log),
             None => Ok(service.hub.tree().last_zxid()),
         };
         let input = match &taken {
@@ -114,7 +120,7 @@ impl Snapshots {
             }
         };
         service.inbox.snapshot_ended(input);
-        while service.drive(Pace::Whole) {}
+        while service.drive_or_delegate() {}
         *lock(&self.ended) += 1;
         self.one_ended.notify_all();
         taken.map_err(|(_, error)| error.to_string())
@@ -136,7 +142,8 @@ fn count_failure(service: &Service) {
     lock(&service.limits.counters).metrics.counters.snapshot_error_count += 1;
 }
 
-/// Takes a snapshot of the hub's tree. Returns the zxid in the snapshot's name.
+/// Takes a snapshot of the hub's tree. Returns the zxid in the snapshot's name. `await_log` waits
+/// until the log has everything that the tree has, and returns false if the log has failed.
 ///
 /// # Errors
 /// The zxid that the snapshot would have had, and the reason.
@@ -145,6 +152,7 @@ pub(crate) fn take<D: Disk>(
     disk: &D,
     dir: &std::path::Path,
     options: SnapshotOptions,
+    await_log: &dyn Fn() -> bool,
 ) -> Result<Zxid, (Zxid, storage::Error)> {
     let walk = hub.tree().begin_walk();
     let zxid = walk.start;
@@ -161,6 +169,11 @@ pub(crate) fn take<D: Disk>(
         }
     }
     let end = SnapshotTask::<D>::end(&hub.tree());
+    // After a crash, the log must reach every change that the snapshot may have.
+    if !await_log() {
+        task.abort().map_err(failed)?;
+        return Err(failed(storage::Error::Poisoned));
+    }
     task.finish(end).map_err(failed)?;
     Ok(zxid)
 }

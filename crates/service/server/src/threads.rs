@@ -6,7 +6,6 @@
 //! [`crate::relief`] runs the connections.
 
 use crate::connection::{self, ConnectionTask, Stream};
-use crate::driver::Pace;
 use crate::listener::{Acceptor, Handoff};
 use crate::service::{Seat, Service, Worker};
 use base::boxed;
@@ -62,7 +61,7 @@ fn start_worker(
     std::thread::Builder::new().name(format!("worker-{number}")).spawn(move || {
         let mut has_more = false;
         while runtime.block_on(serve(&worker, has_more)) == Turn::Drive {
-            has_more = service.relief.away(&worker, || drive(&service));
+            has_more = service.relief.away(&worker, || service.drive_or_delegate());
         }
     })
 }
@@ -103,15 +102,6 @@ async fn serve(worker: &Worker, has_more: bool) -> Turn {
         Poll::Pending
     })
     .await
-}
-
-/// Drives the member for one round, or leaves the round to the `journalist` thread if the disk is
-/// slow. Returns whether this worker must drive another round.
-fn drive(service: &Arc<Service>) -> bool {
-    if service.disk_is_slow() && service.journalist.wake() {
-        return false;
-    }
-    service.drive(Pace::Whole)
 }
 
 async fn take_in_dealt(service: Arc<Service>, mut dealt: UnboundedReceiver<Handoff>) {

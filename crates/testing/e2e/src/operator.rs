@@ -71,6 +71,21 @@ fn in_session<T>(address: SocketAddr, work: impl FnOnce(&mut Client) -> Result<T
 }
 
 impl Ensemble {
+    /// Compiles `faulty.c` and preloads the library into a member. The C compiler is the one that Rust
+    /// uses for linking.
+    ///
+    /// # Errors
+    /// If the compiler fails.
+    pub fn preload_faults(&mut self, n: usize) -> Result<()> {
+        let library = self.log_path(n).with_extension("so");
+        let source = concat!(env!("CARGO_MANIFEST_DIR"), "/src/faulty.c");
+        let mut compiler = std::process::Command::new("cc");
+        let built = compiler.args(["-shared", "-fPIC", source, "-o"]).arg(&library).status()?;
+        ensure!(built.success(), "cc failed");
+        self.set_variable(n, "LD_PRELOAD", &library.to_string_lossy());
+        Ok(())
+    }
+
     /// Creates a node through member `n`, in a session of its own.
     ///
     /// # Errors

@@ -10,6 +10,7 @@ mod migrations;
 mod replacements;
 mod restores;
 mod runbook;
+mod slow_disk;
 mod status;
 mod survivors;
 mod top;

@@ -256,6 +256,8 @@ impl World {
         if self.options.orders_requests() {
             running.keep_transactions();
         }
+        let (time, bytes) = self.options.run_ahead();
+        running.allow_run_ahead(time, bytes);
         if let Some(greedy) = &self.options.greedy {
             running.set_write_limits(greedy.writes[member]);
             running.limit_log(greedy.log_bytes);

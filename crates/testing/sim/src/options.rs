@@ -101,6 +101,11 @@ impl Options {
         storage::journal::Options { segment_size: 4096.max(self.preallocation) }
     }
 
+    /// How long, and by how many bytes, a member may run ahead of its disk. Runs reach both limits.
+    pub(crate) fn run_ahead(&self) -> (Duration, usize) {
+        (self.tick * 5 / 2, 8192 * self.window as usize)
+    }
+
     /// Whether this fault can happen in the run.
     #[must_use]
     pub fn has(&self, fault: Fault) -> bool {

@@ -22,6 +22,8 @@ pub struct Reached {
     pub skipped_snapshots: u64,
     pub snapshots: u64,
     pub snapshots_failed: u64,
+    pub snapshot_waits_for_log: u64,
+    pub applied_before_sync: u64,
     pub snapshots_installed: u64,
     pub snapshot_steps_with_writes: u64,
     pub purged: u64,
@@ -79,6 +81,7 @@ impl sim_kit::Counts for Reached {
         }
         sim_kit::add_fields!(self, other: simulated runs events starts power_losses kills
             crashes_at_boundaries torn_tails replayed skipped_snapshots snapshots snapshots_failed
+            snapshot_waits_for_log applied_before_sync
             snapshot_steps_with_writes purged disk_failures sessions renewals refusals reconnects
             refused_starts elections epochs leaders joined diffs truncs snaps reloads log_reads dials
             datagrams ended linearizable_reads read_only_sessions void_reads upgrades

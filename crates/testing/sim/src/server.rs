@@ -5,6 +5,7 @@
 //! changed. The member may crash between any two steps.
 
 mod host;
+mod run_ahead;
 
 pub(crate) use host::Host;
 
@@ -185,37 +186,36 @@ impl World {
         let Some(host) = &mut self.sites[member].host else { return Ok(()) };
         step(host, now, &mut out);
         let executed = host.member.take_transactions();
+        // Such a member may apply an entry in the step that logs it. No client learns of that before
+        // the outputs are performed.
+        let is_entry =
+            |output: &Output| matches!(output, Output::Append { .. } | Output::Slot { .. });
+        let logs_first = host.member.may_run_ahead() && out.iter().any(is_entry);
         if let Some(before) = fill {
             self.check_limits(member, before, &out)?;
         }
         self.sites[member].installs(&out);
         self.executed(member, &executed)?;
-        self.check_gate(member)?;
-        // Everything that a member has applied now counts as decided, even if no client ever sees
-        // it.
-        self.check_applied(member)?;
-        self.note_changes(member);
+        if !logs_first {
+            self.check_step(member)?;
+        }
         self.take_notices(member);
         if self.boundary(member) {
             return Ok(());
         }
         self.note_ends(member, &out);
         self.perform(member, out)?;
+        if logs_first {
+            self.check_step(member)?;
+        }
         self.wake_touched(member)
     }
 
-    /// Checks that everything the member has applied is durable. Otherwise a client could see a
-    /// write that a crash then undoes.
-    pub(crate) fn check_gate(&self, member: usize) -> Step {
-        let site = &self.sites[member];
-        let Some(host) = &site.host else { return Ok(()) };
-        let applied = host.last();
-        let entry = self.ledger.entry_in(applied, site.tip);
-        if site.serves() && entry > site.durable && applied as u32 != 0 {
-            let what =
-                format!("{} has applied {applied:#x}, durable is {:#x}", site.node.0, site.durable);
-            return Err(Violation::new("gate", what));
-        }
+    /// Everything that a member has applied counts as decided, even if no client ever sees it.
+    fn check_step(&mut self, member: usize) -> Step {
+        self.check_gate(member)?;
+        self.check_applied(member)?;
+        self.note_changes(member);
         Ok(())
     }
 

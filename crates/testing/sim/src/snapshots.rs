@@ -3,8 +3,8 @@
 
 use crate::events::{Action, Step, World};
 use crate::power::PoweredDisk;
-use base::Zxid;
-use node::{Input, SnapshotTask};
+use base::{Lsn, Zxid};
+use node::{End, Input, SnapshotTask};
 use std::time::Duration;
 use tree::Walk;
 
@@ -13,6 +13,13 @@ pub(crate) enum Snapshot {
     Begun(Walk),
     Walking(SnapshotTask<PoweredDisk>),
     Walked(SnapshotTask<PoweredDisk>),
+    /// It waits until the member's record is durable. `entry` is the simulator's own view of that.
+    AwaitsLog {
+        task: SnapshotTask<PoweredDisk>,
+        end: End,
+        record: Lsn,
+        entry: Option<i64>,
+    },
 }
 
 impl World {
@@ -27,6 +34,9 @@ impl World {
             return Ok(());
         }
         let options = self.snapshot_options();
+        let (site, mut finished) = (&self.sites[member], None);
+        let seen = site.host.as_ref().filter(|_| site.installing.is_none()).map(|host| host.seen);
+        let entry = seen.and_then(|seen| self.unsynced_entry(member, seen));
         let site = &mut self.sites[member];
         let (disk, dir) = (site.disk.clone(), site.dirs.snapshots());
         let forgets = self.options.forgets(site.node);
@@ -47,9 +57,26 @@ impl World {
             }
             Snapshot::Walked(task) => {
                 let end = SnapshotTask::<PoweredDisk>::end(&host.shared.0.borrow().tree);
-                (task.zxid(), task.finish(end).map(|_| None))
+                if let Some(record) = host.member.unsynced_record() {
+                    self.reached.snapshot_waits_for_log += 1;
+                    (task.zxid(), Ok(Some(Snapshot::AwaitsLog { task, end, record, entry })))
+                } else {
+                    finished = entry;
+                    (task.zxid(), task.finish(end).map(|_| None))
+                }
             }
+            Snapshot::AwaitsLog { task, end, record, entry } => match &host.journal {
+                None => (task.zxid(), task.abort().and(Err(storage::Error::Poisoned))),
+                Some(journal) if journal.durable() < record => {
+                    (task.zxid(), Ok(Some(Snapshot::AwaitsLog { task, end, record, entry })))
+                }
+                Some(_) => {
+                    finished = entry;
+                    (task.zxid(), task.finish(end).map(|_| None))
+                }
+            },
         };
+        self.check_snapshot_end(member, finished.filter(|_| step.is_ok()))?;
         self.note("snapshot", zxid.0 as u64, u64::from(step.is_ok()), &[]);
         if self.sites[member].disk.is_off() {
             self.crash(member, true);

@@ -47,11 +47,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write to its disk"
       - alert: QuorateSlowDisk
-        expr: rate(fsynctime_sum{job=~".*quorate.*"}[5m]) / rate(fsynctime_count[5m]) > 100
+        expr: rate(fsynctime_sum{job=~".*quorate.*"}[5m]) / rate(fsynctime_count[5m]) > 100 or alarm_disk_slow{job=~".*quorate.*"} > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Syncs at {{ $labels.instance }} take more than 100 ms on average"
+          summary: "Syncs at {{ $labels.instance }} take more than 100 ms on average, or hang"
       - alert: QuorateFileDescriptorsLow
         expr: open_file_descriptor_count{job=~".*quorate.*"} / max_file_descriptor_count > 0.8
         for: 5m

@@ -6,8 +6,9 @@
 use super::peers::{Stage, silent};
 use super::{Leading, Lost, Phase};
 use crate::core::Core;
-use base::Time;
+use base::{NodeId, Time};
 use broadcast::Output;
+use sorted::SortedSet;
 use std::time::Duration;
 
 impl Leading {
@@ -121,6 +122,18 @@ impl Leading {
             self.drop_learner(core, link, reason, out)?;
         }
         Ok(())
+    }
+
+    /// The member that the followers would elect. All have the same proposals, so the id decides.
+    pub(crate) fn likely_successor(&self, core: &Core) -> Option<NodeId> {
+        let active = self.learners.values().filter(|it| it.counts() && it.stage == Stage::Active);
+        let followers: SortedSet<NodeId> = active.map(|learner| learner.node).collect();
+        let is_stable = self.phase == Phase::Broadcast && core.ensemble.next().is_none();
+        followers
+            .iter()
+            .next_back()
+            .copied()
+            .filter(|_| is_stable && core.ensemble.decides(&followers))
     }
 
     /// Returns an error if this leader is established and no longer forms a quorum with its

@@ -125,7 +125,9 @@ fn short_version(version: &str) -> String {
 /// The reason why a reachable member does not serve or vote.
 fn detail(report: &Report) -> Option<String> {
     let (status, mut parts) = (&report.status, Vec::new());
-    if matches!(report.role(), Role::NotServing | Role::ReadOnly) {
+    if report.role() == Role::NotServing && has_slow_disk(report) {
+        parts.push(WAITS_FOR_DISK.to_owned());
+    } else if matches!(report.role(), Role::NotServing | Role::ReadOnly) {
         parts.push(match status.phase.as_deref() {
             Some("looking") => "it is looking for a leader".to_owned(),
             Some(phase) => format!("it is in the phase \"{phase}\""),
@@ -140,6 +142,10 @@ fn detail(report: &Report) -> Option<String> {
         parts.push("it does not vote until it has caught up".to_owned());
     }
     Some(parts.join("; ")).filter(|detail| !detail.is_empty())
+}
+
+fn has_slow_disk(report: &Report) -> bool {
+    report.status.alarms.iter().any(|alarm| alarm.name == four_letter_words::Alarm::DISK_SLOW)
 }
 
 fn summary(members: &[Member], roster: &Roster, problems: &[String]) -> (Health, String) {
@@ -199,6 +205,7 @@ fn problems(member: &Member, now: u64) -> Vec<String> {
     match (member.role, &member.detail) {
         (Role::NotPolled, _) | (_, None) => {}
         (Role::Unreachable, Some(why)) => found.push(format!("does not respond: {why}")),
+        (_, Some(why)) if why == WAITS_FOR_DISK => found.push(format!("does not serve: {why}")),
         (Role::NotServing | Role::ReadOnly, Some(why)) => {
             found.push(format!("has no quorum: {why}"))
         }
@@ -257,4 +264,5 @@ const LAG_MAX: u64 = 20_000;
 /// A log file grows in steps of 64 MiB, and a snapshot needs room too.
 const FREE_BYTES_MIN: u64 = 512 << 20;
 const CERTIFICATE_DAYS_MIN: u64 = 14;
+const WAITS_FOR_DISK: &str = "it is waiting for its disk";
 const DAY_MS: u64 = 86_400_000;

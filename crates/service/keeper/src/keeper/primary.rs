@@ -92,6 +92,9 @@ impl Primary {
         let mut batch = Batch::like(self.last_batch);
         for (submission, body) in submissions.iter() {
             match &submission.ask {
+                Ask::Open { .. } | Ask::Renew { .. } if service.refuses_clients => {
+                    service.turn_away(submission)
+                }
                 Ask::Write(OpCode::Sync) => {
                     self.sync(service, submission, body, moment.now, out);
                 }

@@ -65,6 +65,9 @@ impl Replica {
             let Submission { session, connection, .. } = *submission;
             match submission.ask {
                 Ask::Write(op) => self.write(service, op, submission, body, now, out),
+                Ask::Open { .. } | Ask::Renew { .. } if service.refuses_clients => {
+                    service.turn_away(submission)
+                }
                 Ask::Open { timeout_ms, .. }
                     if service.opens_local(tree, connection, timeout_ms, now) => {}
                 Ask::Open { timeout_ms, .. } => {

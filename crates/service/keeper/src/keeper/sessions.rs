@@ -8,6 +8,15 @@ use trace::Event;
 use tree::Tree;
 use wire::{ErrorCode, OpCode, PASSWORD_SIZE};
 
+impl super::Keeper {
+    /// Sets whether this member closes its connections and refuses new ones, although it keeps its
+    /// role. The sessions move to other members.
+    pub fn refuse_clients(&mut self, refuses: bool) {
+        self.service.refuses_clients = refuses;
+        self.service.ready.extend(refuses.then_some(Ready::CloseAll));
+    }
+}
+
 impl Service {
     /// Restarts tracking of all sessions in the tree. Each session starts without a connection, and
     /// its timeout restarts at `now`.

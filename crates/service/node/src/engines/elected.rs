@@ -346,6 +346,11 @@ impl<E: JournalEngine> MemberEngine for Elected<E> {
         keeps_up.max_by_key(|(_, progress)| progress.0).map(|(node, _)| *node)
     }
 
+    /// A ring waits for the disks of all its members anyway.
+    fn delivers_after_quorum(&self) -> bool {
+        E::ORDER == Order::Transactions
+    }
+
     fn each_item(&self, record: &Slot, take: &mut dyn FnMut(Zxid, &[u8])) {
         E::each_item(record, take);
     }

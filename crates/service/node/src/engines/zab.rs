@@ -97,6 +97,14 @@ impl MemberEngine for Zab {
         Some(Zab::status(self))
     }
 
+    fn delivers_after_quorum(&self) -> bool {
+        true
+    }
+
+    fn give_up_leadership(&mut self, now: Time, out: &mut Vec<Output>) -> bool {
+        self.step_down(now, out)
+    }
+
     fn is_looking(&self) -> bool {
         Zab::is_looking(self)
     }

@@ -1,5 +1,5 @@
 //! A queue of engine outputs for the service. A delivery waits in it until its record is durable on
-//! this server's disk, and later outputs wait behind the delivery.
+//! this server's disk or the member may run ahead, and later outputs wait behind the delivery.
 
 use super::{Member, settings};
 use crate::engines::{MemberEngine, has_same_members, shown};
@@ -58,10 +58,10 @@ impl Gated {
 }
 
 impl<S: Shared> Member<S> {
-    /// Passes the service every queued output whose record is durable. Only a limited number of
+    /// Passes the service every queued output that need not wait. Only a limited number of
     /// transactions is applied per acquisition of the tree lock, so that readers are not starved.
     pub(super) fn pass_gates(&mut self, now: Time) {
-        while self.gated.front().is_some_and(|gated| gated.after() <= self.durable) {
+        while self.gated.front().is_some_and(|gated| gated.after() <= self.applicable(now)) {
             if self.keeper.diverged_at().is_some() {
                 return self.gated.clear();
             }
@@ -97,7 +97,8 @@ impl<S: Shared> Member<S> {
     }
 
     fn pass_gate(&mut self, now: Time) {
-        let Member { shared, keeper, gated, durable, follow_up, outgoing, settled, .. } = self;
+        let applicable = self.applicable(now);
+        let Member { shared, keeper, gated, follow_up, outgoing, settled, .. } = self;
         let (engine, engine_out) = (&mut self.engine, &mut self.engine_out);
         let (wall, order) = (self.wall, self.order);
         let mut applied = None;
@@ -108,7 +109,7 @@ impl<S: Shared> Member<S> {
             let submissions = follow_up;
             let mut section = Section { tree, watches, clients, submissions, outgoing, now };
             for _ in 0..APPLIED_PER_SECTION_MAX {
-                let Some(next) = gated.pop_front_if(|gated| gated.after() <= *durable) else {
+                let Some(next) = gated.pop_front_if(|gated| gated.after() <= applicable) else {
                     break;
                 };
                 match next {

@@ -58,6 +58,9 @@ impl<S: Shared> Member<S> {
         match output {
             broadcast::Output::Persist { lsn, record } => self.persist(now, lsn, record, out),
             broadcast::Output::Deliver { at, context, item, after } => {
+                if let Some(run_ahead) = &mut self.run_ahead {
+                    run_ahead.delivered(now, after, self.durable, item.len());
+                }
                 self.gated.push_back(Gated::Delivery { at, context, item, after });
             }
             broadcast::Output::View(view) => {

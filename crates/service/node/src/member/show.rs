@@ -15,7 +15,8 @@ impl<S: Shared> Member<S> {
     /// The member's role and progress in its ensemble; `None` on a standalone server.
     #[must_use]
     pub fn status(&self) -> Option<Status> {
-        self.engine.status()
+        let status = self.engine.status()?;
+        Some(Status { serving: status.serving && !self.is_disk_behind(), ..status })
     }
 
     /// The member's role in its engine's own terms; `None` on a standalone server.
@@ -96,6 +97,32 @@ impl<S: Shared> Member<S> {
     #[must_use]
     pub fn successor(&self) -> Option<NodeId> {
         self.engine.successor()
+    }
+
+    /// Whether the last reconfiguration is complete, so that only the new members vote. Until then
+    /// the old members are needed as well.
+    pub fn has_reconfigured(&self) -> bool {
+        self.engine.has_reconfigured()
+    }
+
+    /// The metrics of the Totem ring, or `None` with another engine.
+    pub fn ring(&self) -> Option<totem::Figures> {
+        self.engine.ring()
+    }
+
+    /// Whether this member's log holds transactions or requests.
+    pub fn order(&self) -> Order {
+        self.order
+    }
+
+    /// Calls `take` with the zxid and the bytes of each transaction or request that an output
+    /// writes to the log.
+    pub fn each_item(&self, output: &Output, mut take: impl FnMut(Zxid, &[u8])) {
+        if let Output::Append { at, record, .. } = output {
+            take(*at, record);
+        } else if let Output::Slot { slot, .. } = output {
+            self.engine.each_item(slot, &mut take);
+        }
     }
 }
 

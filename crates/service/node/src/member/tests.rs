@@ -83,6 +83,63 @@ fn link_is_closed_if_too_much_arrives_while_a_received_tree_is_written() {
     assert_eq!([closes(state()), closes(later.clone()), closes(later)], [false, false, true]);
 }
 
+/// A leader that may run ahead of its disk by 5 s and 1,000 bytes.
+fn leader() -> (Member<NoConnections>, NoConnections) {
+    let config = keeper::Config { alone: false, ..keeper::Config::standalone() };
+    let (mut member, shared) =
+        start(config, vec![Output::View(View::Primary { last: Zxid::ZERO })]);
+    member.allow_run_ahead(Duration::from_secs(5), 1000);
+    (member, shared)
+}
+
+/// Has the other members commit the transaction `n`, which is in the record `n`.
+fn commit(member: &mut Member<NoConnections>, now: Time, n: i64) {
+    let (item, after) = (entry(n, "data"), Lsn(n.cast_unsigned()));
+    member.engine_out.push(Output::Deliver { at: Zxid(n), context: None, item, after });
+    member.handle(
+        now,
+        Input::LinkUp { link: LINK, channel: broadcast::Channel(0) },
+        &mut Vec::new(),
+    );
+}
+
+#[test]
+fn a_member_runs_ahead_of_its_disk_within_both_limits() {
+    let (mut member, shared) = leader();
+    let applied = || shared.read(Tree::last_zxid).0;
+    let at = |seconds| NOW + Duration::from_secs(seconds);
+    (1..=5).for_each(|n| commit(&mut member, NOW, n));
+    assert!((2..5).contains(&applied()) && !member.is_disk_behind(), "{}", applied());
+    member.handle(NOW, Input::Durable { upto: Lsn(5), wall: WALL }, &mut Vec::new());
+    assert_eq!((applied(), member.unsynced_record()), (5, None));
+
+    for (n, second, expected) in [(6, 1, 6), (7, 7, 6)] {
+        commit(&mut member, at(second), n);
+        assert_eq!((applied(), member.is_disk_behind()), (expected, second == 7));
+    }
+    member.handle(at(8), Input::Durable { upto: Lsn(6), wall: WALL }, &mut Vec::new());
+    assert_eq!((applied(), member.is_disk_behind()), (7, false));
+    assert_eq!(member.unsynced_record(), Some(Lsn(7)));
+}
+
+#[test]
+fn a_leader_whose_disk_stays_slow_hands_over_with_growing_pauses() {
+    let transfers = |lag_ms: fn(i64) -> u64| {
+        let (mut member, _) = leader();
+        let hands_over = |n: &i64| {
+            let (now, mut out) = (NOW + Duration::from_secs(n.cast_unsigned()), Vec::new());
+            commit(&mut member, now, *n);
+            let synced = Input::Durable { upto: Lsn(n.cast_unsigned()), wall: WALL };
+            member.handle(now + Duration::from_millis(lag_ms(*n)), synced, &mut out);
+            format!("{out:?}").contains("SlowLeaderDisk")
+        };
+        (1..100).filter(hands_over).collect::<Vec<_>>()
+    };
+    assert_eq!(transfers(|_| 800), [11, 31, 71]);
+    assert_eq!(transfers(|_| 200), [0; 0]);
+    assert_eq!(transfers(|n| if n % 9 == 0 { 1 } else { 800 }), [0; 0]);
+}
+
 /// A transaction whose digest matches no tree.
 fn disputed(at: i64) -> Output {
     let item = entry(at, "data");
@@ -165,6 +222,14 @@ impl StartEngine for Script {
 impl MemberEngine for Script {
     fn is_looking(&self) -> bool {
         true
+    }
+
+    fn delivers_after_quorum(&self) -> bool {
+        true
+    }
+
+    fn successor(&self) -> Option<base::NodeId> {
+        Some(base::NodeId(2))
     }
 }
 

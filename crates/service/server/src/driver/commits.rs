@@ -3,17 +3,20 @@
 use super::Driver;
 use super::counts::{count_commit, count_proposals};
 use super::latencies::Proposed;
+use crate::commit_queue::{Commit, CommitQueue};
 use crate::configuration;
 use crate::counters::millis;
-use crate::ledger::Waits;
 use base::{Lsn, Time};
 use metrics::Sizes;
 use node::{Order, Output, PeerState, Progress};
+use std::sync::mpsc::{Receiver, channel};
+use std::time::Duration;
 
 /// The records of one commit, for the metrics.
 #[derive(Debug, Default)]
 pub(super) struct Batch {
     pub(super) records: u64,
+    pub(super) bytes: usize,
     /// Their sizes in bytes.
     pub(super) sizes: Sizes,
     /// When the first record was appended; `None` if the batch has no records.
@@ -49,6 +52,7 @@ impl Driver {
         let order = self.member.order();
         self.member.each_item(&output, |at, record| {
             batch.records += 1;
+            batch.bytes += record.len();
             batch.sizes.record(record.len());
             batch.began.get_or_insert_with(|| clock.now());
             Proposed::note(&mut batch.proposed, (at, record), order, || clock.wall());
@@ -56,7 +60,7 @@ impl Driver {
                 samples.proposed((at, record));
             }
         });
-        journal.perform(output)?;
+        journal.push(output)?;
         if needs_disk {
             // This observer has become a voter but keeps no log, so it must stop. After a restart
             // it finds the new configuration, and from then on persists every record that it
@@ -72,41 +76,35 @@ impl Driver {
         let journal = self.journal.as_mut().filter(|journal| journal.is_dirty())?;
         let started = self.clock.now();
         let result = journal.commit();
-        if matches!(result, Ok(Progress::Idle)) {
-            return None; // the journal and the batch wait until a file can be opened
-        }
         let batch = std::mem::take(&mut self.batch);
         self.committed(&Syncing { batch, started }, result)
     }
 
-    /// Starts a commit on the `log-sync` thread without waiting for it. Returns the last durable
-    /// record only if the commit has already finished.
-    pub(super) fn begin_commit(&mut self) -> Option<Lsn> {
-        let journal = self.journal.as_mut()?;
-        let started = self.clock.now();
-        let result = journal.begin_commit();
-        if matches!(result, Ok(Progress::Idle)) && !journal.is_syncing() {
-            return None; // as above
-        }
-        let syncing = Syncing { batch: std::mem::take(&mut self.batch), started };
-        if matches!(result, Ok(Progress::Idle)) {
-            self.syncing = Some(syncing);
-            return None;
-        }
+    /// Begins a commit that the caller must run, unless one is in progress or none is needed.
+    pub(super) fn begin_commit(&mut self) -> Option<Commit> {
+        let commit = self.journal.as_mut()?.begin()?;
+        let batch = std::mem::take(&mut self.batch);
+        self.syncing = Some(Syncing { batch, started: self.clock.now() });
+        Some(commit)
+    }
+
+    /// Finishes the commit that [`Driver::begin_commit`] began, and returns the last durable record.
+    /// Returns `None` if the disk failed, or if the commit is still running after `wait`.
+    pub(super) fn end_commit(&mut self, wait: Duration) -> Option<Lsn> {
+        let result = self.journal.as_mut()?.end(wait)?;
+        let syncing = self.syncing.take()?;
         self.committed(&syncing, result)
     }
 
-    /// Finishes the commit that [`Driver::begin_commit`] started, and returns the last durable
-    /// record. Returns `None` if the disk failed, or if `waits` is `No` and the fsync is still
-    /// running.
-    pub(super) fn end_commit(&mut self, waits: Waits) -> Option<Lsn> {
-        let journal = self.journal.as_mut().filter(|journal| journal.is_syncing())?;
-        let result = journal.end_commit(waits);
-        if matches!(result, Ok(Progress::Idle)) {
-            return None;
+    /// Returns a channel that gets a message once the log has everything that the tree has now, or
+    /// is closed if it never will.
+    pub(crate) fn when_log_has_tree(&mut self) -> Receiver<()> {
+        let (sender, receiver) = channel();
+        match self.member.unsynced_record() {
+            Some(record) => self.log_waiter = self.journal.is_some().then_some((record, sender)),
+            None => drop(sender.send(())),
         }
-        let syncing = self.syncing.take()?;
-        self.committed(&syncing, result)
+        receiver
     }
 
     /// Records the metrics of a finished commit, warns if it was slow, and returns the last durable
@@ -116,6 +114,9 @@ impl Driver {
         Syncing { batch, started }: &Syncing,
         result: Result<Progress, storage::Error>,
     ) -> Option<Lsn> {
+        if matches!(result, Ok(Progress::Idle)) {
+            return None; // there was no record, or the journal waits until a file can be opened
+        }
         let ended = self.clock.now();
         let took = ended.since(*started);
         let since_append = ended.since(batch.began.unwrap_or(*started));
@@ -137,7 +138,7 @@ impl Driver {
             counters.slow_syncs += u64::from(took > self.sync_warning);
         });
         if took > self.sync_warning {
-            let file_size = self.journal.as_ref().map_or(0, |journal| journal.file_size());
+            let file_size = self.journal.as_ref().map_or(0, CommitQueue::file_size);
             let took_ms = millis(took);
             tracing::warn!(
                 took_ms,

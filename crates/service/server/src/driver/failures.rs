@@ -34,12 +34,18 @@ impl Driver {
     /// Stops the member for good: it writes nothing more.
     pub(super) fn stop_member(&mut self) {
         self.is_over = true;
-        self.failed_journal = self.journal.take();
+        self.stop_writing();
+    }
+
+    fn stop_writing(&mut self) {
+        // Dropping an earlier failed journal here could block on the disk.
+        self.failed_journal = self.failed_journal.take().or(self.journal.take());
+        self.log_waiter = None;
     }
 
     /// Stops writing, and tells the member.
     pub(super) fn disk_failed(&mut self, error: &storage::Error) {
-        self.failed_journal = self.journal.take();
+        self.stop_writing();
         self.count(|counters| counters.unrecoverable_error_count += 1);
         let mut failure = DiskFailure::of(error);
         if self.member.keeper().diverged_at().is_some() {

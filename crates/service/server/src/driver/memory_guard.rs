@@ -117,6 +117,7 @@ impl Driver {
     /// the restart would replay the log and fragment the heap in the same way.
     #[cold]
     fn begin_compaction(&mut self, used: usize) {
+        self.commit_all(); // the snapshot must not be ahead of the log
         if self.is_over || self.journal.is_none() {
             return;
         }

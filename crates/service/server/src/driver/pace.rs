@@ -1,75 +1,102 @@
-//! Whether the driving thread waits for the disk, and what it does meanwhile.
+//! Which thread waits for the disk, and what the member does meanwhile.
 
 use super::Driver;
-use crate::inbox::Inbox;
-use crate::ledger::Waits;
+use crate::commit_queue::{Commit, CommitQueue};
 use base::Lsn;
 use node::{Input, Order};
 use std::time::Duration;
 
-/// Whether the driving thread waits for the disk in each round.
+/// How a round commits its records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pace {
-    /// The thread waits until everything that the round prepared is durable, applied and answered.
+    /// The round ends when everything that it prepared is durable, applied and answered.
     Whole,
-    /// Another thread fsyncs one batch while the member prepares the next. Small batches are
-    /// handled as with `Whole`, because handing the fsync to another thread would cost more time
-    /// than it saves.
+    /// The driving thread waits for the disk. If the member can work meanwhile, the thread does that
+    /// after the round: see [`crate::inline_commit`].
+    Inline,
+    /// The thread `log-sync` commits one batch while the member prepares the next. Small batches on
+    /// a fast disk are handled as with `Inline`, because handing them to another thread would cost
+    /// more time than it saves.
     Overlapped,
+    /// The round begins no commit, because another thread's inline commit is overdue.
+    WithoutCommit,
+}
+
+/// When the member may not run further ahead of its disk.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct RunAheadLimits {
+    pub(crate) time: Duration,
+    pub(crate) bytes: usize,
 }
 
 impl Driver {
+    /// Commits the appended records. Returns a commit that the caller must run.
+    pub(super) fn commit_at(&mut self, pace: Pace) -> Option<Commit> {
+        self.peers.flush();
+        if pace == Pace::Whole || (pace == Pace::Inline && !self.member.may_run_ahead()) {
+            self.commit_all();
+            return None;
+        }
+        let durable = self.end_commit(self.wait_for_commit());
+        // The next batch goes to the disk first, and only then is the last one applied.
+        if pace == Pace::Overlapped
+            && self.is_worth_overlapping()
+            && let Some(commit) = self.begin_commit()
+        {
+            self.journal.as_ref().expect("it has begun the commit").run_in_background(commit);
+        }
+        if let Some(upto) = durable {
+            self.durable(upto);
+        } else if pace != Pace::WithoutCommit && !self.is_committing() {
+            if self.member.may_run_ahead() {
+                return self.begin_commit();
+            }
+            self.commit_all();
+        }
+        None
+    }
+
     /// Makes everything durable, and has the member apply it and reply. Any records that the member
     /// appends in the process are committed too.
     pub(super) fn commit_all(&mut self) {
         self.peers.flush();
         self.apply_deferred();
-        if let Some(upto) = self.end_commit(Waits::Yes) {
-            self.durable(upto);
-        }
+        self.finish_commit(Duration::MAX);
         while let Some(upto) = self.commit() {
             self.durable(upto);
         }
     }
 
-    /// Overlaps the disk's work with the member's: while one batch is being fsynced, the member
-    /// prepares the next. When the first batch is durable, this method starts the fsync of the next
-    /// batch. Only then does the member apply and answer the first batch.
-    pub(super) fn overlap(&mut self, inbox: &Inbox) {
-        self.peers.flush();
-        if !self.is_syncing() {
-            if !self.has_large_batch() {
-                return self.commit_all();
-            }
-            let upto = self.begin_commit();
-            return upto.into_iter().for_each(|upto| self.durable(upto));
+    /// Tells the member the result of the commit in progress, if it has one within `wait`.
+    pub(super) fn finish_commit(&mut self, wait: Duration) {
+        if let Some(upto) = self.end_commit(wait) {
+            self.durable(upto);
         }
-        let upto = loop {
-            if let Some(upto) = self.end_commit(Waits::No) {
-                break upto;
-            }
-            self.apply_deferred();
-            // If more work has arrived, prepare it instead of waiting for the disk.
-            if inbox.is_pending() || !self.is_syncing() {
-                return;
-            }
-            // A finished fsync or new work unparks this thread. The timeout is needed in case the
-            // `log-sync` thread has panicked.
-            std::thread::park_timeout(SYNC_POLL_INTERVAL);
-        };
-        // If the next commit has already finished, report its LSN instead, which covers the current
-        // commit too.
-        let next = if self.has_large_batch() { self.begin_commit() } else { None };
-        self.durable(next.unwrap_or(upto));
     }
 
-    /// Whether the batch is large enough to be synced on another thread while the member continues.
-    fn has_large_batch(&self) -> bool {
-        self.batch.records
-            >= match self.member.order() {
-                Order::Transactions => OVERLAPPED_MIN,
-                Order::Requests => OVERLAPPED_MIN_WITH_TOKEN,
-            }
+    /// How long the member stops for the commit in progress.
+    fn wait_for_commit(&self) -> Duration {
+        let Some(syncing) = &self.syncing else { return Duration::ZERO };
+        let is_serving = self.member.keeper().is_serving() && !self.member.is_disk_behind();
+        if !is_serving && self.clock.now().since(syncing.started) > self.run_ahead.time * 2 {
+            // A member that can store nothing must fall silent, or it might keep winning elections.
+            Duration::MAX
+        } else if self.batch.bytes > self.run_ahead.bytes {
+            // This also stops the links and the clients that fill the queue. The member resumes now
+            // and then, so that it notices its time limit.
+            self.run_ahead.time
+        } else {
+            Duration::ZERO
+        }
+    }
+
+    fn is_worth_overlapping(&self) -> bool {
+        let records_min = match self.member.order() {
+            Order::Transactions => OVERLAPPED_MIN,
+            Order::Requests => OVERLAPPED_MIN_WITH_TOKEN,
+        };
+        self.batch.records >= records_min
+            || (self.member.may_run_ahead() && self.published.commit() > SLOW_COMMIT)
     }
 
     /// Has the member apply its deferred entries, and sends the resulting messages.
@@ -81,21 +108,24 @@ impl Driver {
         }
     }
 
-    fn is_syncing(&self) -> bool {
-        self.journal.as_ref().is_some_and(|journal| journal.is_syncing())
+    pub(super) fn is_committing(&self) -> bool {
+        self.journal.as_ref().is_some_and(CommitQueue::is_committing)
     }
 
     fn durable(&mut self, upto: Lsn) {
+        if let Some((_, waiter)) = self.log_waiter.take_if(|(record, _)| *record <= upto) {
+            let _ = waiter.send(());
+        }
         self.handle(Input::Durable { upto, wall: self.clock.wall() });
         self.peers.flush();
     }
 }
 
+/// While commits take longer than this, no worker waits for one.
+pub(crate) const SLOW_COMMIT: Duration = Duration::from_millis(5);
 /// The smallest batch that is synced on another thread. Applying fewer records takes less time than
 /// the handoff between two threads.
 const OVERLAPPED_MIN: u64 = 64;
 /// The equivalent of `OVERLAPPED_MIN` for a token ring. The value is lower because, while the token
 /// holder waits for its disk, all other members wait for the token.
 const OVERLAPPED_MIN_WITH_TOKEN: u64 = 8;
-/// How often to check for an fsync that ended without waking this thread.
-const SYNC_POLL_INTERVAL: Duration = Duration::from_millis(100);

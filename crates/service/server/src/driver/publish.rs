@@ -1,10 +1,15 @@
 //! Publishes the member's state for threads that must not wait for the driver.
 
 use super::Driver;
+use crate::alarms::Alarm;
+use crate::events;
+use crate::limit_log::LimitReached;
 use crate::peers::Presence;
 use crate::standing::Standing;
 use crate::sync::lock;
-use base::Zxid;
+use base::{Time, Zxid};
+use broadcast::LinkId;
+use trace::{Ensemble as Happening, Event};
 
 impl Driver {
     /// Publishes the member's role and progress.
@@ -22,6 +27,65 @@ impl Driver {
         };
         let relations = self.member.relations();
         self.published.stands(Standing { relations, ..self.journey.standing(status) });
+    }
+
+    /// Counts, publishes and logs an event of the member.
+    pub(super) fn happened(&mut self, event: &Event) {
+        if let Some(reached) = LimitReached::of(event) {
+            return self.published.limit_log.log(reached);
+        }
+        if matches!(event, Event::SessionExpired { .. }) {
+            self.count(|counters| counters.stale_sessions_expired += 1);
+        }
+        if matches!(event, Event::SessionAsked { .. }) {
+            self.count(|counters| counters.revalidate_count += 1);
+        }
+        if let Event::Ensemble(moved) = event
+            && let Some(status) = self.member.status()
+        {
+            self.count_decided();
+            self.count_ring();
+            let now = self.clock.now();
+            let wall = self.clock.wall();
+            lock(&self.published.elections).note(moved, status.leader, wall);
+            let journey = &mut self.journey;
+            self.published.counters(|counters| {
+                journey.happened(moved, &status, now, counters);
+            });
+        }
+        if matches!(event, Event::ReadOnlyBegan | Event::ReadOnlyEnded) {
+            let reads_only = self.member.keeper().is_read_only();
+            self.journey.reads_only(reads_only.then(|| self.clock.now()));
+        }
+        let moves = matches!(
+            event,
+            Event::Ensemble(_)
+                | Event::DiskFailed { .. }
+                | Event::ReadOnlyBegan
+                | Event::ReadOnlyEnded
+        );
+        if moves {
+            self.publish();
+        }
+        if let Event::Ensemble(Happening::LinkRefused { link, .. }) = event {
+            let remote = self.peers.remote(LinkId(*link));
+            return self.refusals.log(event, remote);
+        }
+        events::log(event);
+    }
+
+    /// Raises or clears the alarm of a slow disk. It stays raised between the syncs of such a disk.
+    pub(super) fn review_disk_alarm(&mut self, now: Time) {
+        let (alarms, time_max) = (&self.published.alarms, self.run_ahead.time);
+        if self.member.disk_lag(now) > time_max / 5 {
+            if self.disk_slow_at.replace(now).is_none() {
+                let message = "the disk lags behind the ensemble by over a second, so writes will \
+                               wait for it if another member fails: repair or resize the disk";
+                alarms.set(Alarm::DiskSlow, Some(message.to_owned()));
+            }
+        } else if self.disk_slow_at.take_if(|at| now.since(*at) > time_max).is_some() {
+            alarms.set(Alarm::DiskSlow, None);
+        }
     }
 
     /// Records the last sign that the ensemble works: a heartbeat, a commit, or a rotation of the

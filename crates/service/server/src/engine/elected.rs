@@ -69,6 +69,8 @@ pub(super) fn limits(settings: &Settings, ensemble: &Ensemble) -> Limits {
         recent_entries: usize::try_from(settings.config.storage.commit_log_txns)
             .unwrap_or(defaults.recent_entries),
         recent_bytes: settings.recent_bytes(),
+        // A follower with a slow disk acknowledges late, and still needs every frame at once.
+        inflight_max: 1 << 17,
         inflight_bytes_max: settings.recent_bytes().max(defaults.append_size_max),
         ..defaults
     }

@@ -1,9 +1,11 @@
 //! Derives the limits on writes and on the log from the configuration and the memory budget.
 
 use super::{Settings, size_or};
+use crate::driver::RunAheadLimits;
 use crate::engine::EngineError;
 use broadcast::Store;
 use keeper::WriteLimits;
+use std::time::Duration;
 use storage::Disk;
 
 impl Settings {
@@ -28,6 +30,11 @@ impl Settings {
     /// catches up, four times as many may stay.
     pub(crate) fn recent_bytes(&self) -> usize {
         (self.memory.log() / 4).min(RECENT_BYTES_MAX)
+    }
+
+    /// How far the member may run ahead of its disk. A leader keeps as many bytes in flight to it.
+    pub(crate) fn run_ahead(&self) -> RunAheadLimits {
+        RunAheadLimits { time: RUN_AHEAD_MAX, bytes: self.recent_bytes() }
     }
 
     /// How many bytes the budget allows to be queued for another member. The largest transactions
@@ -79,6 +86,8 @@ const LOG_BYTES_MIN: u64 = 4 << 20;
 /// About half of what an idle server needs. The rest comes from the share that is not assigned.
 const PROGRAM_BYTES: usize = 12 << 20;
 const RECENT_BYTES_MAX: usize = 64 << 20;
+/// Half the time after which a ZAB leader with the usual settings drops a slow follower.
+const RUN_AHEAD_MAX: Duration = Duration::from_secs(5);
 
 #[cfg(test)]
 mod tests {

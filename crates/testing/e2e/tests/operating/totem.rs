@@ -7,7 +7,6 @@ use e2e::faults;
 use e2e::servers::Kind;
 use quorate_client::{Client, Error, Mode, Reconfig};
 use std::fs;
-use std::process::Command;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 use wire::ErrorCode;
@@ -35,18 +34,6 @@ async fn wait_for_log(ensemble: &Ensemble, n: usize, text: &str) -> Result<()> {
     while !ensemble.log_text(n)?.contains(text) {
         sleep(POLL_INTERVAL).await;
     }
-    Ok(())
-}
-
-/// Compiles `faulty.c` and preloads the library into a member. The C compiler is the one that Rust
-/// uses for linking.
-fn preload(ensemble: &mut Ensemble, n: usize) -> Result<()> {
-    let library = ensemble.log_path(n).with_extension("so");
-    let source = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/operating/totem/faulty.c");
-    let built =
-        Command::new("cc").args(["-shared", "-fPIC", source, "-o"]).arg(&library).status()?;
-    ensure!(built.success(), "cc failed");
-    ensemble.set_variable(n, "LD_PRELOAD", library.to_str().context("the path is no text")?);
     Ok(())
 }
 
@@ -176,7 +163,7 @@ async fn write_until_quick(ensemble: &Ensemble) -> Result<()> {
 fn a_member_with_slow_syncs_is_excluded_until_its_disk_recovers() -> Result<()> {
     let mut ensemble = three(&[])?;
     let flag = ensemble.log_path(2).with_extension("slow");
-    preload(&mut ensemble, 2)?;
+    ensemble.preload_faults(2)?;
     ensemble.set_variable(2, "SLOW_WHILE", flag.to_str().context("the path is no text")?);
     ensemble.start_all()?;
     fs::write(&flag, "")?;
@@ -205,7 +192,7 @@ fn a_member_that_is_paused_for_most_of_each_second_is_excluded() -> Result<()> {
 #[test]
 fn a_late_clock_does_not_shorten_the_life_of_a_node() -> Result<()> {
     let mut ensemble = three(&[])?;
-    preload(&mut ensemble, 2)?;
+    ensemble.preload_faults(2)?;
     ensemble.set_variable(2, "LATE_SECONDS", "120");
     ensemble.start_all()?;
     run(async {

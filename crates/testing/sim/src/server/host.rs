@@ -41,9 +41,11 @@ pub(crate) struct Host {
     /// Whether a snapshot could not be written.
     pub(crate) snapshot_failed: bool,
     /// The last zxid that the simulator has checked against the decided order.
-    pub(super) seen: i64,
+    pub(crate) seen: i64,
     /// Whether the member was serving clients when `seen` was checked.
     pub(super) served: bool,
+    /// The oldest entry that the member has applied and not synced, and when it did that.
+    pub(super) ahead_since: Option<(i64, Time)>,
 }
 
 impl Host {
@@ -72,6 +74,7 @@ impl Host {
             snapshot_failed: false,
             seen: 0,
             served: false,
+            ahead_since: None,
         }
     }
 

@@ -49,9 +49,10 @@ impl Roster {
         let counts = |at: &usize| {
             let is_confirmed = |id| !is_identified[*at] || synced.is_none_or(|it| it.contains(&id));
             let role = members[*at].role();
-            members[*at].fresh().is_some_and(|report| !report.status.is_vote_suspended)
-                && (role == Role::Leader
-                    || role == Role::Follower && ids[*at].is_some_and(is_confirmed))
+            members[*at].fresh().is_some_and(|report| {
+                !report.status.is_vote_suspended && !super::has_slow_disk(report)
+            }) && (role == Role::Leader
+                || role == Role::Follower && ids[*at].is_some_and(is_confirmed))
         };
         let mut in_sync: SortedSet<i64> =
             (0..ids.len()).filter(counts).filter_map(|at| ids[at]).collect();

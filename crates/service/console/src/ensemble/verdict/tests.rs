@@ -72,6 +72,11 @@ fn no_voter_may_restart_if_the_quorum_needs_it() {
         &with_third(Some(MemberStatus { is_vote_suspended: true, ..third.clone() })),
         &expect!["Degraded: 2 of 3 voters are in sync; no no yes"],
     );
+    let alarms = vec![Alarm { name: Alarm::DISK_SLOW.to_owned(), message: String::new() }];
+    check(
+        &with_third(Some(MemberStatus { alarms, ..third.clone() })),
+        &expect!["Degraded: 2 of 3 voters are in sync; no no yes"],
+    );
     // Member 3 has not noticed yet that the leader has dropped it.
     let leader = MemberStatus { synced: Some(vec![2]), ..leader };
     check(

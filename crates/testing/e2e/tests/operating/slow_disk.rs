@@ -1,0 +1,97 @@
+//! One of three disks stops syncing. A stall without an end needs no timing: whatever completes
+//! during it has not waited for that disk.
+
+use anyhow::{Result, ensure};
+use e2e::ensemble::Ensemble;
+use e2e::faults::patient_config_of;
+use e2e::load::create;
+use e2e::operator::wait_until;
+use e2e::play::Client;
+use e2e::servers::Kind;
+use std::fs;
+use std::path::PathBuf;
+
+const KINDS: [Kind; 3] = [Kind::QUORATE, Kind::RAFT, Kind::PAXOS];
+
+fn flag(ensemble: &Ensemble, n: usize) -> PathBuf {
+    ensemble.log_path(n).with_extension("stall")
+}
+
+/// Returns the running ensemble and its leader.
+fn three(kind: &Kind) -> Result<(Ensemble, usize)> {
+    let mut config = patient_config_of(kind);
+    config.lines.retain(|line| !line.starts_with("snapCount="));
+    config.lines.push("snapCount=40".to_owned());
+    let mut ensemble = Ensemble::new(&vec![kind.clone(); 3], config)?;
+    for n in 0..3 {
+        ensemble.preload_faults(n)?;
+        ensemble.set_variable(n, "STALL_WHILE", &flag(&ensemble, n).to_string_lossy());
+    }
+    ensemble.start_all()?;
+    let leader = ensemble.wait_for_leader()?;
+    Ok((ensemble, leader))
+}
+
+/// Stalls a member's disk, and writes through that member: often enough for a snapshot. Returns the
+/// client and the paths.
+fn write_during_stall(ensemble: &Ensemble, n: usize) -> Result<(Client, Vec<String>)> {
+    let mut client = Client::open(ensemble.address(n))?;
+    fs::write(flag(ensemble, n), "")?;
+    let paths: Vec<String> = (0..40).map(|number| format!("/n{number}")).collect();
+    paths.iter().try_for_each(|path| create(&mut client, path, "").map(drop))?;
+    Ok((client, paths))
+}
+
+fn all_have(ensemble: &Ensemble, paths: &[String]) -> Result<()> {
+    for n in 0..3 {
+        wait_until("the member has all writes", || {
+            let found = ensemble.paths(n)?;
+            Ok(paths.iter().all(|path| found.contains(path)))
+        })?;
+    }
+    ensemble.check_trees(0, 1..3)
+}
+
+fn for_each_engine(test: fn(&Kind) -> Result<()>) -> Result<()> {
+    KINDS.iter().try_for_each(|kind| test(kind).map_err(|it| it.context(format!("{kind:?}"))))
+}
+
+#[test]
+fn a_follower_serves_during_a_stall_and_then_sends_its_clients_elsewhere() -> Result<()> {
+    for_each_engine(|kind| {
+        let (mut ensemble, leader) = three(kind)?;
+        let follower = (leader + 1) % 3;
+        let (mut client, paths) = write_during_stall(&ensemble, follower)?;
+        ensemble.wait_for_log(follower, "Snapshotting")?;
+        ensemble.wait_for_log(follower, "sends its clients to other members")?;
+        ensemble.wait_for_log(follower, "disk_slow")?;
+        ensure!(create(&mut client, "/refused", "").is_err());
+        ensure!(Client::open(ensemble.address(follower)).is_err());
+        ensure!(!ensemble.log_text(follower)?.contains("Snapshot taken"), "it is ahead of the log");
+        ensemble.create(leader, "/elsewhere")?;
+
+        fs::remove_file(flag(&ensemble, follower))?;
+        ensemble.wait_for_log(follower, "accepts clients again")?;
+        ensemble.wait_for_log(follower, "Snapshot taken")?;
+        ensemble.wait_for_all()?;
+        all_have(&ensemble, &paths)
+    })
+}
+
+#[test]
+fn a_leader_serves_during_a_stall_and_then_lets_another_member_lead() -> Result<()> {
+    for_each_engine(|kind| {
+        let (mut ensemble, leader) = three(kind)?;
+        let (_client, paths) = write_during_stall(&ensemble, leader)?;
+        ensemble.wait_for_log(leader, "lets another member lead")?;
+        wait_until("a new leader", || Ok(ensemble.leaders().iter().any(|it| *it != leader)))?;
+        wait_until("a write", || ensemble.create((leader + 1) % 3, "/after").map(|()| true))?;
+
+        // The process loses the records that waited for the stalled sync.
+        ensemble.kill(leader)?;
+        fs::remove_file(flag(&ensemble, leader))?;
+        ensemble.start(leader)?;
+        ensemble.wait_for_all()?;
+        all_have(&ensemble, &paths)
+    })
+}
