@@ -43,6 +43,7 @@ class Server:
     directory: Path
     port: int
     pid: int = 0
+    variables: dict[str, str] = dataclasses.field(default_factory=dict)
     stack: contextlib.ExitStack = dataclasses.field(default_factory=contextlib.ExitStack)
 
     def start(self) -> None:
@@ -50,6 +51,7 @@ class Server:
         environment = {**os.environ, "SERVER_JVMFLAGS": JVM_FLAGS}
         if self.system != ZOOKEEPER:
             command, environment = [QUORATE, "serve"], dict(os.environ)
+        environment |= self.variables
         log, configuration = self.directory / "log", self.directory / "zoo.cfg"
         self.pid = self.stack.enter_context(running(log, *command, configuration, environment=environment)).pid
 
@@ -65,11 +67,13 @@ class Server:
         lines = Path(f"/proc/{self.pid}/status").read_text().splitlines()
         return next(int(line.split()[1]) for line in lines if line.startswith(field)) * 1024 / 1e6
 
-    def metric(self, name: str) -> float:
+    def monitor(self) -> str:
         with socket.create_connection(("127.0.0.1", self.port), 10) as asked:
             asked.sendall(b"mntr")
-            text = b"".join(iter(lambda: asked.recv(1 << 16), b"")).decode()
-        return next(float(line.split()[1]) for line in text.splitlines() if line.split()[0] == name)
+            return b"".join(iter(lambda: asked.recv(1 << 16), b"")).decode()
+
+    def metric(self, name: str) -> float:
+        return next(float(line.split()[1]) for line in self.monitor().splitlines() if line.split()[0] == name)
 
     def __enter__(self) -> "Server":
         return self
