@@ -26,9 +26,12 @@ pub(crate) struct CommitQueue {
     /// The result of a commit that has returned the journal.
     result: Option<Result<Progress, Error>>,
     returns: (Sender<Finished>, Receiver<Finished>),
-    /// The thread `log-sync`. It gets each commit with the thread to unpark afterwards.
-    background: Option<(Sender<(Commit, Thread)>, JoinHandle<()>)>,
+    /// The thread `log-sync`.
+    background: Option<(Sender<Job>, JoinHandle<()>)>,
 }
+
+/// A commit, and the thread to unpark after it.
+type Job = (Commit, Thread);
 
 /// The work of making queued records durable. It must be run.
 #[must_use]
@@ -61,7 +64,7 @@ impl CommitQueue {
     /// # Errors
     /// If the thread cannot be spawned.
     pub(crate) fn start(journal: Box<dyn Ledger>, inbox: Arc<Inbox>) -> io::Result<CommitQueue> {
-        let (jobs, to_do) = channel::<(Commit, Thread)>();
+        let (jobs, to_do) = channel::<Job>();
         let thread = std::thread::Builder::new().name("log-sync".to_owned()).spawn(move || {
             for (commit, driver) in to_do {
                 commit.run();
@@ -82,23 +85,23 @@ impl CommitQueue {
     /// Queues a record. The rare outputs that later ones depend on are performed at once, which
     /// waits for the disk. A member that serves clients has none of those, so it can always notice
     /// that its disk hangs.
-    pub(crate) fn push(&mut self, output: Output) -> Result<(), Error> {
+    #[expect(clippy::wildcard_enum_match_arm, reason = "waiting is safe")]
+    pub(crate) fn push(&mut self, output: Output, is_serving: bool) -> Result<(), Error> {
         let can_wait = match &output {
             // ZAB's votes do not wait for the disk. A member that is too slow to store an epoch must
             // be silent meanwhile, or it would win the next election too.
             Output::Register { name: zab::ACCEPTED_EPOCH | storage::CURRENT_EPOCH, .. }
             | Output::Register { name: broadcast::DROPPED_AFTER, .. }
             | Output::Text { name: storage::DIVERGED, .. } => false,
-            other => matches!(
-                other,
-                Output::Append { .. }
-                    | Output::Register { .. }
-                    | Output::Text { .. }
-                    | Output::Slot { .. }
-                    | Output::Cut { .. }
-                    | Output::Base { .. }
-                    | Output::Roll
-            ),
+            // What ZAB stores while it elects and joins must be durable before its next message.
+            Output::Register { name: zab::ENSEMBLE_ID, .. } | Output::Text { .. } => is_serving,
+            Output::Append { .. }
+            | Output::Register { .. }
+            | Output::Slot { .. }
+            | Output::Cut { .. }
+            | Output::Base { .. }
+            | Output::Roll => true,
+            _ => false,
         };
         self.queued.push(output);
         if can_wait { Ok(()) } else { self.drain().map(drop) }
@@ -241,13 +244,15 @@ mod tests {
             Output::Register { lsn, name: zab::ENSEMBLE_ID, value: 1 },
             Output::Register { lsn, name: zab::ACCEPTED_EPOCH, value: 1 },
         ];
-        queue.push(records[0].clone()).unwrap();
+        queue.push(records[0].clone(), true).unwrap();
         let commit = queue.begin().unwrap();
-        records[1..4].iter().for_each(|record| queue.push(record.clone()).unwrap());
+        records[1..4].iter().for_each(|record| queue.push(record.clone(), true).unwrap());
         assert!(written.try_recv().is_err() && queue.begin().is_none());
         queue.run_in_background(commit);
-        queue.push(records[4].clone()).unwrap();
+        queue.push(records[4].clone(), true).unwrap();
         assert_eq!(written.try_iter().collect::<Vec<_>>(), records);
+        queue.push(records[2].clone(), false).unwrap();
+        assert_eq!(written.try_recv().as_ref(), Ok(&records[2]), "without a role it waits");
         assert!(queue.is_committing() && queue.end(Duration::ZERO).is_some() && !queue.is_dirty());
     }
 }

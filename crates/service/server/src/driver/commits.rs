@@ -60,7 +60,7 @@ impl Driver {
                 samples.proposed((at, record));
             }
         });
-        journal.push(output)?;
+        journal.push(output, self.serves.is_some())?;
         if needs_disk {
             // This observer has become a voter but keeps no log, so it must stop. After a restart
             // it finds the new configuration, and from then on persists every record that it
