@@ -5,7 +5,6 @@ use e2e::ensemble::Ensemble;
 use e2e::faults::config_of;
 use e2e::load::{create, read_synced_tree, supervisor};
 use e2e::servers::{Config, Kind, Server, cache, reference};
-use std::fs;
 use std::io::Write;
 use std::net::SocketAddr;
 use std::path::Path;
@@ -210,7 +209,5 @@ fn a_member_with_a_wrong_password_is_refused() -> Result<()> {
     ensemble.wait_for(0)?;
     ensemble.wait_for(1)?;
     create(&mut supervisor(ensemble.address(0))?, "/x", "")?;
-    let log = fs::read_to_string(ensemble.log_path(0))?;
-    ensure!(log.contains("wrong password for user \"member\""), "{log}");
-    Ok(())
+    ensemble.wait_for_log(0, "wrong password for user \"member\"")
 }
