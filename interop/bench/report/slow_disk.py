@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import select
 import subprocess
 import sys
 import tempfile
@@ -68,9 +69,12 @@ def watch(servers: Sequence[Server], until: float) -> list[float]:
         began = time.monotonic()
         try:
             writer.session.send([wire.set_data("/watched", b"")])
-            watcher.session.response()
-            took.append((time.monotonic() - began) * 1000)
-            writer.session.response()
+            # If the writer's connection closes first, no notification may follow.
+            ready, _, _ = select.select([watcher.session.socket, writer.session.socket], [], [])
+            for client in (watcher, writer) if watcher.session.socket in ready else (writer, watcher):
+                client.session.response()
+                if client is watcher:
+                    took.append((time.monotonic() - began) * 1000)
         except OSError:
             watcher.session, writer.session = watcher.connect(), writer.connect()
             took.append((time.monotonic() - began) * 1000)
