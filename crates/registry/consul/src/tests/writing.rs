@@ -284,6 +284,17 @@ fn maintenance() {
 }
 
 #[test]
+fn repeated_maintenance_does_not_count_as_flapping() {
+    let mut agent = Agent::with_services();
+    for round in 0..20 {
+        agent.put("/v1/agent/service/maintenance/web-1?enable=true", "");
+        agent.put("/v1/agent/service/maintenance/web-1?enable=false", "");
+        let passing = text(&agent.get("/v1/health/service/web?passing"));
+        assert_eq!(passing.matches("\"Service\":{").count(), 2, "round {round}");
+    }
+}
+
+#[test]
 fn the_first_reason_for_maintenance_stays() {
     let mut agent = Agent::with_services();
     agent.put("/v1/agent/service/maintenance/web-1?enable=true&reason=disk", "");
