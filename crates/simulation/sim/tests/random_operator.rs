@@ -48,13 +48,6 @@ fn a_single_voter_dials_the_voters_that_it_waits_for() {
     });
 }
 
-/// A new leader replaces the no-op that follows a reconfiguration, which voids the later items.
-#[test]
-fn paxos_keeps_the_items_after_a_replaced_no_op() {
-    let seed = 8_200_052;
-    campaign(seed..seed + 1, 1, |seed| ensemble_options_for(EngineKind::Paxos, seed));
-}
-
 /// A removed voter restarts with the new file after a power loss, so its old connection never
 /// closed.
 #[test]

@@ -57,3 +57,55 @@ impl Log {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::super::{Log, LogRecoveryInputs, SlotPosition};
+    use crate::{Ballot, MembersAndQuorums, SlotPayload, SlotValue, VoteRun};
+    use base::{NodeId, Zxid};
+    use broadcast::{LogSlot, Output, SlotKind};
+    use replication::{Configuration, JournalSequencer, ReplicationLimits};
+    use trace::{EnsembleEvent, Event, OperatorNotice};
+
+    /// A run from slot 1 on. A value is an item, or else a no-op.
+    fn run(round: u64, values: &[Option<&str>]) -> VoteRun {
+        let origin = Ballot { round, node: NodeId(1) };
+        let value = |item: &Option<&str>| SlotValue {
+            origin,
+            at: Zxid(item.is_some().into()),
+            payload: item.map_or(SlotPayload::NoOp, |it| SlotPayload::Item(it.to_owned())),
+        };
+        VoteRun::from_values(origin, 1, values.iter().map(value))
+    }
+
+    /// Whether a member that restarts with the votes `old` keeps a copy when it accepts `new`.
+    fn keeps_copy(old: VoteRun, new: VoteRun) -> bool {
+        let voter = (NodeId(1), vec!["a:1".to_owned()].into());
+        let configuration = Configuration::new([voter], []).unwrap();
+        let (at, kind) = (old.last_zxid(), SlotKind::Control);
+        let inputs = LogRecoveryInputs {
+            base: SlotPosition::default()
+                .encode(0, &MembersAndQuorums { configuration, accept: 0 }),
+            slots: vec![LogSlot { index: 1, period: old.ballot.round, at, kind, body: old.bytes }],
+            applied: Zxid::ZERO,
+            chosen: 0,
+            retention: ReplicationLimits::default().retention(),
+            configuration_parser: |_| None,
+        };
+        let mut out = Vec::new();
+        let mut log = Log::recover(inputs, &mut out).unwrap();
+        log.accept_run(new, Vec::new(), &mut JournalSequencer::default(), &mut out);
+        out.iter().any(|output| {
+            let Output::Trace(Event::Ensemble(event)) = output else { return false };
+            matches!(event, EnsembleEvent::Notice(OperatorNotice::Dropped { .. }))
+        })
+    }
+
+    #[test]
+    fn a_copy_is_kept_if_an_item_or_a_value_before_it_is_replaced() {
+        assert!(keeps_copy(run(1, &[Some("a")]), run(2, &[None])));
+        assert!(keeps_copy(run(1, &[None, Some("a")]), run(2, &[None])));
+        assert!(!keeps_copy(run(1, &[None, None]), run(2, &[None])));
+        assert!(!keeps_copy(run(1, &[None, Some("a")]), run(1, &[None])));
+    }
+}
