@@ -1,14 +1,17 @@
 //! Messages and roles as data, for traces and the laboratory.
 
-use crate::engine::Paxos;
+use crate::engine::{Paxos, Role as Activity};
+use crate::log::SlotVote;
 use crate::message::Message;
 use crate::run::VoteRun;
 use crate::status::Role;
 use crate::synod;
+use crate::value::SlotPayload;
 use bytes::Bytes;
 use replication::view;
 use trace::view::{
-    MessageDescription, RoleCategory, RoleDescription, comma_separated, format_messages,
+    LogEntryDescription, MessageDescription, RoleCategory, RoleDescription, SummarizeItem,
+    comma_separated, format_messages,
 };
 
 /// Decodes the messages in these frames.
@@ -28,7 +31,10 @@ const NACK_DESCRIPTION: &str = "Refuses a ballot, because the sender has promise
 
 fn message_view(message: &Message) -> MessageDescription {
     let new = MessageDescription::new;
-    let slots = |run: &VoteRun| format!("{}..{}", run.first, run.last());
+    let slots = |run: &VoteRun| match run.last() {
+        last if last == run.first => last.to_string(),
+        last => format!("{} to {last}", run.first),
+    };
     match message {
         Message::Greeting(..) => view::greeting_view(),
         Message::Reach(report) | Message::ReachBack(report) => {
@@ -102,7 +108,7 @@ impl Paxos {
     #[must_use]
     pub fn view(&self) -> RoleDescription {
         let (status, new) = (self.status(), RoleDescription::new);
-        match status.role {
+        let role = match status.role {
             Role::Follower => {
                 new(RoleCategory::Normal, "follower", "It is an acceptor and a learner.")
             }
@@ -119,11 +125,34 @@ impl Paxos {
             Role::Silent => RoleDescription::silent(),
         }
         .with(&[
-            ("ballot", &status.promised),
+            ("promised", &status.promised),
             ("leader", &comma_separated(status.leader.map(|node| node.0))),
             ("last slot", &status.last_slot),
             ("chosen up to", &status.chosen),
-        ])
+        ]);
+        let Activity::Preparing(proposer) = &self.role else { return role };
+        role.with(&[("promises from", &view::describe_nodes(proposer.promises.keys()))])
+    }
+
+    /// The last votes that this member has in memory: at most `count`, oldest first.
+    #[must_use]
+    pub fn log_view(&self, count: u64, summarize: SummarizeItem) -> Vec<LogEntryDescription> {
+        let log = &self.core.log;
+        let first = log.last_slot().saturating_sub(count).max(log.base_slot()) + 1;
+        let describe = |(index, vote): (u64, SlotVote<'_>)| LogEntryDescription {
+            index,
+            term: vote.ballot.round,
+            term_label: format!("ballot {}", vote.ballot),
+            text: match vote.value.payload {
+                SlotPayload::NoOp => view::NO_OP.to_owned(),
+                SlotPayload::Quorum(_) => view::CONFIGURATION.to_owned(),
+                SlotPayload::Item(item) => summarize(item),
+            },
+            at: vote.value.at,
+            is_durable: vote.lsn <= self.core.journal.durable,
+            is_committed: index <= log.last_chosen_slot(),
+        };
+        (first..).zip(log.votes_from(first)).map(describe).collect()
     }
 }
 

@@ -1,12 +1,15 @@
 //! Messages and roles as data, for traces and the laboratory.
 
-use crate::engine::Raft;
+use crate::engine::{Raft, Role as Activity};
 use crate::frames::Message;
+use crate::progress::Progress;
 use crate::status::Role;
 use bytes::Bytes;
+use replication::log::{Entry, EntryPayload};
 use replication::view;
 use trace::view::{
-    MessageDescription, RoleCategory, RoleDescription, comma_separated, format_messages,
+    LogEntryDescription, MessageDescription, RoleCategory, RoleDescription, SummarizeItem,
+    comma_separated, format_messages,
 };
 
 /// Decodes the messages in these frames.
@@ -32,24 +35,26 @@ fn message_view(message: &Message) -> MessageDescription {
         }
         .with(&[("term", term), ("last index", last_index), ("last term", last_term)]),
         Message::VoteResponse { term, pre, granted } => if *pre {
-            new("PreVoteResponse", "Says whether the sender would vote for the candidate.")
+            new("PreVote reply", "Says whether the sender would vote for the candidate.")
         } else {
-            new("Vote", "Grants or refuses the sender's one vote in this term.")
+            new("RequestVote reply", "Grants or refuses the sender's one vote in this term.")
         }
         .with(&[("granted", granted), ("term", term)]),
         Message::Append { term, prev_index, prev_term, commit, entries } => {
-            new("Append", "Replicates entries, which must follow the entry that it names.").with(&[
-                ("entries", &view::describe_entries(entries)),
-                ("term", term),
-                ("previous index", prev_index),
-                ("previous term", prev_term),
-                ("commit index", commit),
-            ])
+            new("AppendEntries", "Replicates entries, which must follow the entry that it names.")
+                .with(&[
+                    ("entries", &view::describe_entries(entries)),
+                    ("term", term),
+                    ("previous index", prev_index),
+                    ("previous term", prev_term),
+                    ("commit index", commit),
+                ])
         }
-        Message::AppendResponse { term, index, hint } => {
-            new("AppendResponse", "Confirms that the entries are on disk, or reports a mismatch.")
-                .with(&[("accepted", &hint.is_none()), ("index", index), ("term", term)])
-        }
+        Message::AppendResponse { term, index, hint } => new(
+            "AppendEntries reply",
+            "Confirms that the entries are on disk, or reports a mismatch.",
+        )
+        .with(&[("accepted", &hint.is_none()), ("index", index), ("term", term)]),
         Message::Heartbeat { term, commit, beat, .. } => if *beat {
             new("Heartbeat", "Keeps the follower from starting an election.").routine()
         } else {
@@ -57,7 +62,7 @@ fn message_view(message: &Message) -> MessageDescription {
         }
         .with(&[("term", term), ("commit index", commit)]),
         Message::HeartbeatResponse { term, .. } => {
-            new("HeartbeatResponse", "Tells the leader the follower's term, and that it is alive.")
+            new("Heartbeat reply", "Tells the leader the follower's term, and that it is alive.")
                 .routine()
                 .with(&[("term", term)])
         }
@@ -66,7 +71,8 @@ fn message_view(message: &Message) -> MessageDescription {
                 .with(&[("commit index", commit), ("term", term)])
         }
         Message::Snapshot { term, index, .. } => {
-            view::snapshot_view().with(&[("index", index), ("term", term)])
+            MessageDescription { name: "InstallSnapshot", ..view::snapshot_view() }
+                .with(&[("index", index), ("term", term)])
         }
         Message::TimeoutNow { term } => {
             new("TimeoutNow", "Transfers leadership: the receiver starts an election at once.")
@@ -84,7 +90,7 @@ impl Raft {
     #[must_use]
     pub fn view(&self) -> RoleDescription {
         let (status, new) = (self.status(), RoleDescription::new);
-        match status.role {
+        let role = match status.role {
             Role::Follower => {
                 new(RoleCategory::Normal, "follower", "It stores the leader's entries, and votes.")
             }
@@ -105,10 +111,52 @@ impl Raft {
         }
         .with(&[
             ("term", &status.term),
-            ("vote", &comma_separated(status.vote.map(|node| node.0))),
+            ("voted for", &comma_separated(status.vote.map(|node| node.0))),
             ("leader", &comma_separated(status.leader.map(|node| node.0))),
             ("last index", &status.last_index),
+            ("last term", &self.core.log.last_term()),
             ("commit index", &status.committed),
-        ])
+        ]);
+        match &self.role {
+            Activity::Candidate(_) => {
+                role.with(&[("votes from", &view::describe_nodes(&self.supporters()))])
+            }
+            Activity::Leader(leader) => {
+                let by_follower = |index: fn(&Progress) -> u64| {
+                    let peers = leader.peers.iter();
+                    comma_separated(peers.map(|(node, it)| format!("S{}: {}", node.0, index(it))))
+                };
+                role.with(&[
+                    ("next index", &by_follower(|it| it.next)),
+                    ("match index", &by_follower(|it| it.matched)),
+                ])
+            }
+            Activity::Follower(_) | Activity::Halted => role,
+        }
+    }
+
+    /// The last entries that this member has in memory: at most `count`, oldest first.
+    #[must_use]
+    pub fn log_view(&self, count: u64, summarize: SummarizeItem) -> Vec<LogEntryDescription> {
+        let log = &self.core.log;
+        let first = log.last_index().saturating_sub(count).max(log.base().0) + 1;
+        let durable = log.durable_index(&self.core.journal);
+        let describe = |(index, entry): (u64, &Entry)| LogEntryDescription {
+            index,
+            term: entry.term,
+            term_label: format!("term {}", entry.term),
+            text: match &entry.payload {
+                EntryPayload::NoOp => view::NO_OP.to_owned(),
+                EntryPayload::Configuration(_) => view::CONFIGURATION.to_owned(),
+                EntryPayload::Item(item) => summarize(item),
+                EntryPayload::Items(items) => {
+                    comma_separated(items.iter_ending_at(entry.at).map(|(_, item)| summarize(item)))
+                }
+            },
+            at: entry.at,
+            is_durable: index <= durable,
+            is_committed: index <= log.committed(),
+        };
+        (first..).zip(log.entries_from(first)).map(describe).collect()
     }
 }

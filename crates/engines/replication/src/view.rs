@@ -101,15 +101,21 @@ pub fn snapshot_view() -> MessageDescription {
     MessageDescription::new("Snapshot", about)
 }
 
-/// Describes these entries, each by the zxid of its last transaction or by its kind.
+/// Describes these entries, each by its kind.
 #[must_use]
 pub fn describe_entries(entries: &[Entry]) -> String {
     comma_separated(entries.iter().map(|entry| match entry.payload {
-        EntryPayload::NoOp => "no-op".to_owned(),
-        EntryPayload::Configuration(_) => "configuration".to_owned(),
-        EntryPayload::Item(_) | EntryPayload::Items(_) => format!("zxid {}", entry.at.0),
+        EntryPayload::NoOp => NO_OP,
+        EntryPayload::Configuration(_) => CONFIGURATION,
+        EntryPayload::Item(_) => "write",
+        EntryPayload::Items(_) => "writes",
     }))
 }
+
+/// The text of a log entry without content.
+pub const NO_OP: &str = "no-op";
+/// The text of a log entry with which an engine completes a reconfiguration.
+pub const CONFIGURATION: &str = "configuration";
 
 /// The ids of these members.
 #[must_use]

@@ -1,9 +1,11 @@
 //! Messages and roles as data, for traces and the laboratory.
 
 use crate::ELECTION;
-use crate::engine::Zab;
+use crate::engine::{Role, Zab};
 use broadcast::PortId;
-use trace::view::{MessageDescription, RoleCategory, RoleDescription, comma_separated};
+use trace::view::{
+    MessageDescription, RoleCategory, RoleDescription, comma_separated, format_zxid,
+};
 use wire::quorum::{
     InitialMessage, Notification, Packet, PacketKind, PeerState, ServerState, message_len,
     packet_len,
@@ -33,11 +35,6 @@ pub fn decode(port_id: PortId, mut bytes: &[u8]) -> Vec<MessageDescription> {
         bytes = &bytes[len..];
     }
     messages
-}
-
-/// A zxid as its epoch and its counter.
-fn format_zxid(zxid: i64) -> String {
-    format!("{}:{}", zxid >> 32, zxid as u32)
 }
 
 fn vote_view(vote: &Notification<'_>) -> MessageDescription {
@@ -112,7 +109,7 @@ impl Zab {
     pub fn view(&self) -> RoleDescription {
         let (status, epoch_status, new) =
             (self.status(), self.epoch_status(), RoleDescription::new);
-        match (status.role, status.serving) {
+        let role = match (status.role, status.serving) {
             (PeerState::Silent, _) => RoleDescription::silent(),
             (PeerState::Looking, _) => {
                 new(RoleCategory::Unsettled, "looking", "It has no leader, and exchanges votes.")
@@ -146,6 +143,10 @@ impl Zab {
             ("last zxid", &format_zxid(epoch_status.last.0)),
             ("leader", &comma_separated(status.leader.map(|node| node.0))),
             ("promised epoch", &epoch_status.accepted_epoch),
-        ])
+        ]);
+        let Role::Looking(election) = &self.role else { return role };
+        let Some((candidate, voters)) = election.tally() else { return role };
+        let voters = comma_separated(voters.iter().map(|node| node.0));
+        role.with(&[("votes for", &candidate.0), ("same vote from", &voters)])
     }
 }

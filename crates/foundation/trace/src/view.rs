@@ -103,6 +103,28 @@ impl RoleDescription {
     }
 }
 
+/// An entry of the log that Raft or Multi-Paxos keeps.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct LogEntryDescription {
+    /// Raft's index, or the slot of Paxos.
+    pub index: u64,
+    /// Raft's term, or the round of the ballot in which the member accepted the value.
+    pub term: u64,
+    /// The same in the protocol's words, such as `term 2` or `ballot 2.3`.
+    pub term_label: String,
+    /// Its content.
+    pub text: String,
+    /// The zxid of the last item up to and including this entry.
+    pub at: base::Zxid,
+    /// Whether it is on the member's disk.
+    pub is_durable: bool,
+    /// Whether the member knows that it is final.
+    pub is_committed: bool,
+}
+
+/// Turns an item of the service into a short text.
+pub type SummarizeItem = fn(&[u8]) -> String;
+
 fn append_fields(all: &mut Fields, fields: &[(&'static str, &dyn Display)]) {
     all.extend(fields.iter().map(|(name, value)| (*name, value.to_string())));
 }
@@ -115,6 +137,15 @@ pub fn comma_separated<T: Display>(items: impl IntoIterator<Item = T>) -> String
         let _infallible = write!(text, "{separator}{item}");
     }
     if text.is_empty() { "none".to_owned() } else { text }
+}
+
+/// A zxid as its epoch and its counter, or as a plain number if it has no epoch.
+#[must_use]
+pub fn format_zxid(zxid: i64) -> String {
+    match zxid >> 32 {
+        0 => zxid.to_string(),
+        epoch => format!("{epoch}:{}", zxid as u32),
+    }
 }
 
 /// The messages as one line of a text trace.

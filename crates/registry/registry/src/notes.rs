@@ -154,6 +154,10 @@ impl NoteStore {
         NoteStore { actor: writer_id, subjects: BTreeMap::new(), waiting: Vec::new() }
     }
 
+    pub(crate) fn writer_id(&self) -> WriterId {
+        self.actor
+    }
+
     pub(crate) fn get(&self, subject: &NoteSubject) -> SubjectNotes {
         let Some(state) = self.subjects.get(subject) else { return SubjectNotes::default() };
         SubjectNotes {

@@ -28,6 +28,7 @@ pub(crate) use effective_membership::has_same_members;
 use keeper::ReconfigContext;
 use std::fmt;
 use std::sync::Arc;
+use trace::view::{LogEntryDescription, SummarizeItem};
 use tree::{CONFIG_PATH, Tree};
 use wire::quorum::{Membership, PeerStatus};
 
@@ -239,6 +240,11 @@ pub trait MemberEngine:
 
     /// The member's role in the engine's own terms; `None` if the engine does not describe it.
     fn view(&self) -> Option<trace::view::RoleDescription> {
+        None
+    }
+
+    /// The last entries of the engine's own log; `None` if the engine does not describe them.
+    fn log_view(&self, _count: u64, _: SummarizeItem) -> Option<Vec<LogEntryDescription>> {
         None
     }
 

@@ -40,6 +40,15 @@ pub struct LogEntryView {
     pub text: String,
     /// The stage that the entry has reached on this member.
     pub progress: EntryProgress,
+    /// The number of its term, epoch or ballot round, and a label unless `position` includes it.
+    pub term: Option<(u64, String)>,
+}
+
+impl LogEntryView {
+    /// An entry of a protocol that has no terms.
+    pub fn new(position: impl ToString, text: impl Into<String>, progress: EntryProgress) -> Self {
+        LogEntryView { position: position.to_string(), text: text.into(), progress, term: None }
+    }
 }
 
 /// The progress of a log entry on one member. Each stage includes the ones before it.

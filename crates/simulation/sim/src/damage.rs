@@ -75,7 +75,7 @@ impl World {
         }
         (machine.disk, machine.slots) = (disk, None);
         machine.forget_disk_contents();
-        self.forget_lost_requests(member, false);
+        self.forget_lost_entries(member, false);
     }
 
     /// Checks the reason why a member refused to start on its corrupt disk, then replaces the disk.

@@ -412,7 +412,7 @@ impl World {
         self.net.drop_member_connections(self.now, member, &mut self.rng);
         self.schedule_net_events();
         self.disconnect_clients(member);
-        self.forget_lost_requests(member, true);
+        self.forget_lost_entries(member, true);
         if self.rng.percent(if self.options.has_fault(Fault::RecoveryCrash) { 30 } else { 0 }) {
             self.machines[member].recovery_power_cut_after = Some(self.rng.below(8));
         }

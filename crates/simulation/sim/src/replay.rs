@@ -19,6 +19,12 @@ pub struct ReplaySpec {
 }
 
 impl ReplaySpec {
+    /// The engine of the simulated ensemble.
+    #[must_use]
+    pub fn engine(&self) -> EngineKind {
+        self.simulator.engine
+    }
+
     /// The simulator's name, followed by its options as `name=value`.
     #[must_use]
     pub fn url_words(&self) -> Vec<String> {

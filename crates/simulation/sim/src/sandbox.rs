@@ -3,6 +3,11 @@
 //! Latencies and timeouts are round numbers and vary little, so that a reader can follow a run. All
 //! engines detect a silent member after about the same time.
 
+mod availability;
+mod znodes;
+
+pub use znodes::ZnodeView;
+
 use crate::apps::AppProcess;
 use crate::ensemble::{Engine, EnsembleOptions};
 use crate::events::{StepResult, World};
@@ -18,10 +23,9 @@ use protocol_sim::engines::InitialMembership;
 use sim_kit::checker::Violation;
 use sim_kit::{RunContext, Simulation, Trace};
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::time::Duration;
-use wire::quorum::PeerState;
 
 /// The one-way latency between servers.
 pub const LATENCY: Duration = Duration::from_millis(10);
@@ -33,6 +37,8 @@ pub const SESSION_TIMEOUT: Duration = Duration::from_secs(4);
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The znode whose value on each server is shown to the observer of the trace.
 pub const DISPLAYED_ZNODE: &str = "/x";
+/// The znode whose children on each server are shown to the observer of the trace.
+pub const DISPLAYED_SERVICE: &str = "/shop";
 /// How long a member may be silent before the others act.
 const FAILURE_TIMEOUT: Duration = Duration::from_millis(600);
 const TICK: Duration = Duration::from_millis(200);
@@ -50,6 +56,8 @@ pub struct SandboxLayout {
     pub clients: usize,
     /// How many recent entries a leader can send to a member that lags.
     pub recent_entries: usize,
+    /// Whether a Raft leader sends each entry in a message of its own.
+    pub sends_single_entries: bool,
 }
 
 /// Something that a client has learned.
@@ -70,6 +78,10 @@ pub enum ClientEvent {
 pub struct Sandbox {
     world: World,
     client_events: Rc<RefCell<Vec<(usize, ClientEvent)>>>,
+    /// The client of each session, past or present.
+    session_clients: BTreeMap<i64, usize>,
+    /// What the last result of [`Sandbox::changed_znodes`] was computed from.
+    znodes_version: Option<znodes::ZnodesVersion>,
 }
 
 impl Sandbox {
@@ -83,14 +95,10 @@ impl Sandbox {
         let event = Rc::default();
         let program = ManualProgram { client_events: Rc::clone(&event), holders: BTreeSet::new() };
         world.program = Some(Box::new(program));
-        for client in 0..layout.clients {
-            world.apps.push(AppProcess {
-                pinned_member: Some(client % members),
-                ..AppProcess::default()
-            });
-        }
+        world.apps.resize_with(layout.clients, AppProcess::default);
         world.show_processes(None);
-        Sandbox { world, client_events: event }
+        let session_clients = BTreeMap::new();
+        Sandbox { world, client_events: event, session_clients, znodes_version: None }
     }
 
     /// The servers.
@@ -123,6 +131,9 @@ impl Sandbox {
     /// Starts a client's process, which opens a new session.
     pub fn start_client(&mut self, client: usize) {
         self.world.start_app(client, Duration::ZERO);
+        let server = client % self.world.machines.len();
+        self.world.apps[client].wanted_member =
+            self.world.machines[server].serves().then(|| self.target_server(server));
     }
 
     /// Kills a client's process. Its session stays until it expires.
@@ -142,17 +153,31 @@ impl Sandbox {
         self.world.show_processes(None);
     }
 
-    /// Moves a client to a server, with its session.
+    /// Moves a client to a server, with its session. If the server does not accept the client
+    /// before a request would time out, the client tries the other servers, as it does whenever it
+    /// loses its connection.
     pub fn move_client(&mut self, client: usize, server: usize) {
-        if self.world.apps[client].pinned_member.replace(server) != Some(server) {
+        let process = &self.world.apps[client];
+        let state = process.recipes.as_ref().map(|recipes| recipes.session().state());
+        let is_there = self.server_of(client) == Some(server);
+        if !is_there || state != Some(client_core::State::Connected) {
+            self.world.apps[client].wanted_member = Some(self.target_server(server));
+        }
+        if !is_there {
             self.disconnect_client(client);
         }
     }
 
-    /// The server that a client uses, or tries to reach.
+    fn target_server(&self, server: usize) -> (usize, Time) {
+        // The margin covers the delay before a client executes a command.
+        (server, self.world.now + REQUEST_TIMEOUT + CLIENT_LATENCY)
+    }
+
+    /// The server that a client uses, or is connecting to.
     #[must_use]
-    pub fn server_of(&self, client: usize) -> usize {
-        self.world.apps[client].pinned_member.unwrap_or(0)
+    pub fn server_of(&self, client: usize) -> Option<usize> {
+        let link = self.world.links.get(&self.world.apps[client].link()?)?;
+        (!link.is_deaf).then_some(link.member)
     }
 
     /// Breaks a client's connection, and loses the replies in flight.
@@ -234,39 +259,6 @@ impl Sandbox {
             self.world.machines.iter().filter(|machine| machine.host.is_some()).peekable();
         running.peek().is_some() && running.all(|machine| machine.serves())
     }
-
-    /// Whether a write could succeed now. With a leader, the leader must reach a quorum of its
-    /// followers. With Totem, a ring must have a quorum, and all members of the ring must reach
-    /// each other.
-    #[must_use]
-    pub fn is_available(&self) -> bool {
-        let World { machines, net, now, .. } = &self.world;
-        let running = |at: usize| {
-            let machine = machines
-                .get(at)
-                .filter(|machine| machine.serves() && machine.paused_until <= *now)?;
-            machine.host.as_ref().map(|state| &state.member)
-        };
-        let index = |node: NodeId| node.0 as usize - 1;
-        (0..machines.len()).any(|at| {
-            let Some(member) = running(at) else { return false };
-            let reaches = |other: usize| {
-                running(other).filter(|_| other == at || net.are_connected(at, other))
-            };
-            if let Some(ring) = member.ring_members() {
-                let is_meshed =
-                    |a: &NodeId| ring.iter().all(|b| net.are_connected(index(*a), index(*b)));
-                return ring.iter().all(|node| reaches(index(*node)).is_some() && is_meshed(node));
-            }
-            let Some(status) = member.status().filter(|it| it.role == PeerState::Leading) else {
-                return false;
-            };
-            status.configuration.is_quorum_where(|id| {
-                let leader = reaches(id as usize - 1).and_then(|it| it.status()?.leader);
-                leader == Some(machines[at].node)
-            })
-        })
-    }
 }
 
 impl SandboxLayout {
@@ -281,7 +273,11 @@ impl SandboxLayout {
             });
         let engine = match self.engine {
             EngineKind::Zab => Engine::Zab,
-            EngineKind::Raft => Engine::Raft(timeouts(FAILURE_TIMEOUT)),
+            EngineKind::Raft => {
+                let limits = timeouts(FAILURE_TIMEOUT);
+                let size = if self.sends_single_entries { 1 } else { limits.append_size_max };
+                Engine::Raft(raft::ReplicationLimits { append_size_max: size, ..limits })
+            }
             EngineKind::Paxos => Engine::Paxos(timeouts(FAILURE_TIMEOUT)),
             // The simulator derives Totem's token timeout by multiplying the election timeout by
             // five, so divide by five here.
@@ -329,6 +325,7 @@ impl SandboxLayout {
             tick: TICK,
             snap_count: 10_000,
             overlap: true,
+            ttl_nodes: true,
             ensemble: Some(ensemble),
             ..Options::default()
         }

@@ -7,13 +7,14 @@ mod clients;
 
 pub(crate) use clients::Direction;
 
-use crate::ensemble::Engine;
 use crate::events::{ClientLinkOwner, Event, World};
 use base::{Machine, Zxid};
 use node::Output;
 use sim_kit::view::{EntryProgress, LOG_ENTRIES_MAX, LogEntryView, MemberView};
-use std::collections::{BTreeMap, VecDeque};
-use trace::view::{RoleCategory, RoleDescription};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use trace::view::{
+    LogEntryDescription, RoleCategory, RoleDescription, comma_separated, format_zxid,
+};
 use wire::{Txn, TxnRecord};
 
 /// The state of a run that only the observer needs.
@@ -24,6 +25,8 @@ pub(crate) struct TraceViewState {
     /// Each member's most recently logged requests, if the engine orders requests. The logged
     /// history learns of these requests only when they are applied.
     requests: BTreeMap<usize, Vec<LoggedRequestView>>,
+    /// Each member's log as its engine last described it. It is shown while the member is down.
+    engine_logs: BTreeMap<usize, Vec<LogEntryView>>,
     /// The messages in flight on each client connection, each with the number of its bytes that
     /// have not arrived yet.
     in_flight: BTreeMap<(u32, Direction), VecDeque<(u64, usize)>>,
@@ -66,7 +69,8 @@ impl World {
         }
     }
 
-    fn server_view(&self, member: usize) -> MemberView {
+    fn server_view(&mut self, member: usize) -> MemberView {
+        let log = self.engine_log_view(member).unwrap_or_else(|| self.transaction_log_view(member));
         let machine = &self.machines[member];
         let role = machine.host.as_ref().map(|state| {
             let alone = || {
@@ -79,18 +83,48 @@ impl World {
                 1.min(role.fields.len())..1.min(role.fields.len()),
                 x.map(|x| ("x", shorten_for_cell(x))),
             );
+            let service = tree.find(crate::sandbox::DISPLAYED_SERVICE);
+            role.fields.extend(service.map(|service| {
+                ("instances", comma_separated(tree.children(service).collect::<BTreeSet<_>>()))
+            }));
+            if let Some(members) = state.member.status().map(|status| status.configuration) {
+                role.fields.push(("voters", comma_separated(members.voters())));
+                let weight = members.weight(machine.node.0.cast_signed());
+                let has_weights = members.voters().any(|id| members.weight(id) != 1);
+                role.fields.extend(has_weights.then(|| ("weight", weight.to_string())));
+            }
             role.with(&[("serves clients", &machine.serves())])
         });
         let deadline = machine.host.as_ref().and_then(|state| state.member.deadline());
         MemberView {
             is_paused: machine.host.is_some() && self.now < machine.paused_until,
-            log: self.log_view(member),
+            log,
             timer: deadline.map(|deadline| machine.clock.simulated_time_of(deadline)),
             ..MemberView::new("server", machine.node.0, role)
         }
     }
 
-    fn log_view(&self, member: usize) -> Vec<LogEntryView> {
+    /// The log of Raft or Multi-Paxos, which has its own indexes, and entries without transactions.
+    fn engine_log_view(&mut self, member: usize) -> Option<Vec<LogEntryView>> {
+        if let Some(state) = &self.machines[member].host {
+            let applied = state.last_zxid();
+            let view = |entry: LogEntryDescription| {
+                let progress = match (entry.is_committed, entry.is_durable) {
+                    (true, _) if entry.at.0 <= applied => EntryProgress::Applied,
+                    (true, _) => EntryProgress::Committed,
+                    (false, true) => EntryProgress::Durable,
+                    (false, false) => EntryProgress::Logged,
+                };
+                let term = Some((entry.term, entry.term_label));
+                LogEntryView { term, ..LogEntryView::new(entry.index, entry.text, progress) }
+            };
+            let log = state.member.log_view(LOG_ENTRIES_MAX as u64, record_summary)?;
+            self.trace_view.engine_logs.insert(member, log.into_iter().map(view).collect());
+        }
+        self.trace_view.engine_logs.get(&member).cloned()
+    }
+
+    fn transaction_log_view(&self, member: usize) -> Vec<LogEntryView> {
         let (machine, history) = (&self.machines[member], &self.logged_history);
         let applied = machine.host.as_ref().map_or(0, |state| state.last_zxid());
         let committed = machine.host.as_ref().and_then(|state| state.member.committed());
@@ -109,41 +143,26 @@ impl World {
             } else {
                 EntryProgress::Durable
             };
-            let position = match self.options.ensemble.as_ref().map(|it| &it.engine) {
-                Some(Engine::Raft(_)) => format!("{zxid} t{}", key >> 32),
-                _ if self.options.has_journal() => zxid.to_string(),
-                _ => format!("{}:{}", zxid >> 32, zxid as u32),
-            };
-            LogEntryView {
-                position,
-                text: self.trace_view.texts.get(&key).cloned().unwrap_or_default(),
-                progress,
-            }
+            let text = self.trace_view.texts.get(&key).cloned().unwrap_or_default();
+            let term = (zxid >> 32 > 0).then(|| ((zxid >> 32) as u64, String::new()));
+            LogEntryView { term, ..LogEntryView::new(format_zxid(zxid), text, progress) }
         };
         let mut log: Vec<_> =
             keys.take_while(|key| *key > 0).take(LOG_ENTRIES_MAX).map(entry).collect();
         log.reverse();
         let requests = self.trace_view.requests.get(&member).into_iter().flatten();
         log.extend(requests.filter(|it| it.at.0 > history.zxid_of(machine.tip)).map(|it| {
-            LogEntryView {
-                position: it.at.0.to_string(),
-                text: "request".to_owned(),
-                progress: if it.is_durable {
-                    EntryProgress::Durable
-                } else {
-                    EntryProgress::Logged
-                },
-            }
+            let progress =
+                if it.is_durable { EntryProgress::Durable } else { EntryProgress::Logged };
+            LogEntryView::new(it.at.0, "request", progress)
         }));
         log.split_off(log.len().saturating_sub(LOG_ENTRIES_MAX))
     }
 
     /// Remembers the summary of a transaction that was logged for the first time.
     pub(crate) fn remember_txn_summary(&mut self, key: i64, record: &[u8]) {
-        if self.run.trace.is_observed()
-            && let Ok(record) = TxnRecord::decode(record)
-        {
-            self.trace_view.texts.insert(key, transaction_summary(&record.txn));
+        if self.run.trace.is_observed() {
+            self.trace_view.texts.insert(key, record_summary(record));
         }
     }
 
@@ -169,10 +188,25 @@ impl World {
         requests.for_each(|request| request.is_durable = true);
     }
 
-    /// Forgets the requests that a crash or a replaced disk may have lost.
-    pub(crate) fn forget_lost_requests(&mut self, member: usize, keeps_durable: bool) {
+    /// Forgets the entries that a crash or a replaced disk may have lost.
+    pub(crate) fn forget_lost_entries(&mut self, member: usize, keeps_durable: bool) {
+        if let Some(log) = self.trace_view.engine_logs.get_mut(&member) {
+            log.retain(|entry| keeps_durable && entry.progress > EntryProgress::Logged);
+            log.iter_mut().for_each(|entry| entry.progress = EntryProgress::Durable);
+        }
         let requests = self.trace_view.requests.get_mut(&member);
         requests.into_iter().for_each(|all| all.retain(|it| keeps_durable && it.is_durable));
+    }
+}
+
+fn record_summary(record: &[u8]) -> String {
+    match TxnRecord::decode(record) {
+        // A member's own request, such as its settings, is logged as a write that changes nothing.
+        Ok(TxnRecord { header, txn: Txn::Error(_), .. }) if header.client_id == 0 => {
+            "internal".to_owned()
+        }
+        Ok(record) => transaction_summary(&record.txn),
+        Err(_) => String::new(),
     }
 }
 

@@ -102,9 +102,18 @@ async function load(fragment) {
   knownCatalog ??= await fetchCatalog();
   const catalog = knownCatalog;
   const asked = link?.source ?? { lesson: catalog.lessons[0].id };
-  const [playback] = await Promise.all([fetchPlayback(asked), link && loadWorkbench()]);
-  const source = "lesson" in asked ? asked : { run: playback.script };
-  const run = { catalog, source, playback, opening: openingOf(playback, link?.at ?? null) };
+  const request = "lesson" in asked ? { lesson: asked.lesson } : asked;
+  const [playback] = await Promise.all([fetchPlayback(request), link && loadWorkbench()]);
+  const { check } = playback.script;
+  let at = link?.at ?? null;
+  if ("lesson" in asked && at !== null && asked.check !== check) {
+    playback.warnings.push(
+      "This link was made with another version of Quorate, so the lesson opens at its start.",
+    );
+    at = null;
+  }
+  const source = "lesson" in asked ? { ...asked, check } : { run: playback.script };
+  const run = { catalog, source, playback, opening: openingOf(playback, at) };
   return link ? { run } : { home: run };
 }
 
@@ -123,7 +132,7 @@ function openingOf({ chapters, ready, recordings: [recording] }, at) {
   if (recording.controls.length > 0) return { at: ready, plays: "toLastEvent" };
   const violations = [
     ...recording.notes.filter(({ kind }) => kind === "violation"),
-    ...[...recording.invariants, ...recording.consistency].flatMap((each) => each.violation ?? []),
+    ...recording.invariants.flatMap((each) => each.violation ?? []),
   ].map((violation) => violation.at);
   return { at: violations.length > 0 ? Math.min(...violations) : ready, plays: "no" };
 }

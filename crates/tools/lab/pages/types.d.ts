@@ -80,7 +80,47 @@ end: number,
 /**
  * What happens in the chapter.
  */
-caption: string, };
+caption: string,
+/**
+ * The views to show, row by row.
+ */
+panels: Array<Array<Panel>>,
+/**
+ * The fields of members and znodes to show.
+ */
+fields: Array<string>,
+/**
+ * What the caption points at.
+ */
+highlights: Array<Highlight>, };
+
+/**
+ * A view of a system.
+ */
+export type Panel = "cluster" | "diagram" | "state" | "logs" | "tree" | "history" | "verdicts" | "counters";
+
+/**
+ * Something that is on the screen at the end of a chapter, and that the page emphasizes.
+ */
+export type Highlight = {
+/**
+ * The index of the recording.
+ */
+side: number,
+/**
+ * The kind of thing, and which one: `message INDEX`, `operation INDEX`, `note INDEX`,
+ * `sync INDEX`, `role MEMBER`, `field MEMBER NAME`, `entry MEMBER POSITION TEXT`, `log MEMBER`,
+ * `znode PATH FIELD`, `verdict NAME`, `outage`, `outage MEMBER` or `token`.
+ */
+key: string,
+/**
+ * Text to add to its label, such as a field of a message.
+ */
+detail: string,
+/**
+ * The earliest time that the space-time diagram must include to show it.
+ */
+since: number, };
 
 /**
  * What the laboratory offers.
@@ -98,6 +138,10 @@ systems: Array<SystemSummary>,
  * The lessons, in the suggested order.
  */
 lessons: Array<LessonSummary>,
+/**
+ * The ids of the lessons for a beginner, in order.
+ */
+beginnerPath: Array<string>,
 /**
  * The maximum end time of a run.
  */
@@ -257,6 +301,15 @@ syncs: Array<[number, number]>,
  */
 outages: Array<[number, number]> | null,
 /**
+ * The fields that all servers should eventually agree on. The page marks differences in them.
+ */
+replicatedFields: Array<string>,
+/**
+ * One entry for each change of the committed znodes or their watches: its time, and the znodes
+ * from then on, each after its parent.
+ */
+znodes: Array<[number, Array<RecordedZnode>]>,
+/**
  * The clients' requests.
  */
 operations: Array<ClientOperation>,
@@ -268,7 +321,24 @@ invariants: Array<PropertyVerdict>,
  * The verdict of each consistency model on the clients' reads and writes; empty if the system
  * has no reads.
  */
-consistency: Array<PropertyVerdict>, };
+consistency: Array<PropertyVerdict>,
+/**
+ * The same for each session guarantee.
+ */
+sessionGuarantees: Array<PropertyVerdict>, };
+
+/**
+ * A znode.
+ */
+export type RecordedZnode = {
+/**
+ * Its path.
+ */
+path: string,
+/**
+ * Names and values. All znodes have the same names; a value may be empty.
+ */
+fields: Array<[string, string]>, };
 
 /**
  * A command that a system accepts. Its text is the verb, followed by one word per argument.
@@ -325,7 +395,12 @@ states: Array<[number, number]>,
  * One pair of times for each timer that the member has set: when it was set, and when it is
  * due. The due time is `null` while the member has no timer.
  */
-timers: Array<[number, number | null]>, };
+timers: Array<[number, number | null]>,
+/**
+ * The start and the end of each period in which it ran, but no write through it could have
+ * succeeded.
+ */
+outages: Array<[number, number]>, };
 
 /**
  * A member's part in the system.
@@ -381,7 +456,15 @@ text: string,
 /**
  * The progress of the entry on this member.
  */
-stage: LogEntryStage, };
+stage: LogEntryStage,
+/**
+ * The number of its term, epoch or ballot round, which selects its colour.
+ */
+term: number | null,
+/**
+ * Its term or ballot, such as `term 2`; empty if it has none, or if `position` includes it.
+ */
+termLabel: string, };
 
 /**
  * The progress of a log entry on one member. Each stage includes the ones before it.

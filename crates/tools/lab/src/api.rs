@@ -75,6 +75,51 @@ pub(crate) struct Chapter {
     pub(crate) end: u64,
     /// What happens in the chapter.
     pub(crate) caption: String,
+    /// The views to show, row by row.
+    pub(crate) panels: Vec<Vec<Panel>>,
+    /// The fields of members and znodes to show.
+    pub(crate) fields: Vec<String>,
+    /// What the caption points at.
+    pub(crate) highlights: Vec<Highlight>,
+}
+
+/// A view of a system.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+#[serde(rename_all = "camelCase")]
+pub(crate) enum Panel {
+    /// The members with their links and the messages in flight; for Totem, its rings and tokens.
+    Cluster,
+    /// The space-time diagram.
+    Diagram,
+    /// A table of the members' fields.
+    State,
+    /// The members' logs.
+    Logs,
+    /// The znodes.
+    Tree,
+    /// The clients' requests.
+    History,
+    /// The verdicts.
+    Verdicts,
+    /// Messages, disk syncs, round trips and the time without service.
+    Counters,
+}
+
+/// Something that is on the screen at the end of a chapter, and that the page emphasizes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) struct Highlight {
+    /// The index of the recording.
+    pub(crate) side: usize,
+    /// The kind of thing, and which one: `message INDEX`, `operation INDEX`, `note INDEX`,
+    /// `sync INDEX`, `role MEMBER`, `field MEMBER NAME`, `entry MEMBER POSITION TEXT`, `log MEMBER`,
+    /// `znode PATH FIELD`, `verdict NAME`, `outage`, `outage MEMBER` or `token`.
+    pub(crate) key: String,
+    /// Text to add to its label, such as a field of a message.
+    pub(crate) detail: String,
+    /// The earliest time that the space-time diagram must include to show it.
+    pub(crate) since: u64,
 }
 
 /// What the laboratory offers.
@@ -88,6 +133,8 @@ pub(crate) struct Catalog {
     pub(crate) systems: Vec<SystemSummary>,
     /// The lessons, in the suggested order.
     pub(crate) lessons: Vec<LessonSummary>,
+    /// The ids of the lessons for a beginner, in order.
+    pub(crate) beginner_path: &'static [&'static str],
     /// The maximum end time of a run.
     pub(crate) until_max: u64,
     /// The largest number of commands in a script.

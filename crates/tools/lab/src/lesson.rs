@@ -3,21 +3,25 @@
 //! ```text
 //! title: A leader dies                  also `topic`, `about`, `system`, `versus` and `seed`
 //!
+//! panels diagram / logs state           the views from here on; `/` begins a row
+//! fields term, x                        the fields that they show from here on
+//!
 //! > Server {old} leads, and crashes.    starts a chapter; further lines with `>` continue it
 //! let old = leader                      names a server that has this role and no name yet
 //! do crash old                          performs a command
-//! until 1 leader                        runs until a fact holds
+//! until count 1 leader                  runs until a fact holds
 //! wait 50                               runs for this many milliseconds
-//! expect old is down                    fails the lesson unless a fact holds
+//! expect not sent ACK                   fails the lesson unless a fact holds
+//! show old is down                      the same, and highlights the fact at the chapter's end
 //! ```
 //!
-//! [`condition`] lists the facts. In a lesson with two systems, a fact begins with `left` or
-//! `right`, and only `wait` advances the time. If one of a lesson's facts does not hold, the lesson
-//! cannot be opened, and a test fails.
+//! [`condition`] lists the facts, and [`Panel`] the views. In a lesson with two systems, a fact
+//! begins with `left` or `right`. If one of a lesson's facts does not hold, the lesson cannot be
+//! opened, and a test fails. A browser test fails if a highlight is not on the screen.
 
 mod condition;
 
-use crate::api::{Chapter, LessonSummary, Playback, Script};
+use crate::api::{Chapter, Highlight, LessonSummary, Panel, Playback, Script};
 use crate::recording::NoteKind;
 use crate::system_run::SystemRun;
 use crate::{script, systems};
@@ -25,6 +29,18 @@ use condition::ConditionEvaluator;
 use std::collections::BTreeMap;
 
 pub(crate) static LESSON_FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/lessons.rs"));
+
+/// The lessons that the start page suggests to a beginner. Each needs only the ones before it.
+pub(crate) const BEGINNER_PATH: [&str; 8] = [
+    "zab-write",
+    "majorities",
+    "raft-election",
+    "znodes",
+    "sessions",
+    "locks",
+    "stale-read",
+    "2pc-transfer",
+];
 
 /// The keys of a lesson's header.
 const HEADER_KEYS: [&str; 6] = ["title", "topic", "about", "system", "versus", "seed"];
@@ -87,7 +103,7 @@ impl Lesson {
                 None => run.execute_line(line).map(|()| continues = false).map_err(failed)?,
             }
         }
-        let LessonRun { runs, now, names, commands, mut chapters } = run;
+        let LessonRun { runs, now, names, commands, mut chapters, .. } = run;
         for chapter in &mut chapters {
             for (name, id) in &names {
                 chapter.caption = chapter.caption.replace(&format!("{{{name}}}"), id);
@@ -117,6 +133,9 @@ struct LessonRun {
     /// The commands so far, as in a script.
     commands: Vec<String>,
     chapters: Vec<Chapter>,
+    /// The views and the fields for the chapters that start from now on.
+    panels: Vec<Vec<Panel>>,
+    fields: Vec<String>,
 }
 
 impl LessonRun {
@@ -131,6 +150,9 @@ impl LessonRun {
                     start: self.now,
                     end: self.now,
                     caption: text.to_owned(),
+                    panels: self.panels.clone(),
+                    fields: self.fields.clone(),
+                    highlights: Vec::new(),
                 });
             }
         }
@@ -143,8 +165,9 @@ impl LessonRun {
 
     fn execute_line(&mut self, line: &str) -> Result<(), String> {
         let (keyword, rest) = line.split_once(' ').unwrap_or((line, ""));
-        let since = self.chapters.last().map_or(0, |chapter| chapter.start);
         match keyword {
+            "panels" => self.panels = rest.split('/').map(parse_row).collect::<Result<_, _>>()?,
+            "fields" => self.fields = rest.split_terminator(", ").map(str::to_owned).collect(),
             "ready" => {
                 self.advance_time(self.runs.iter().map(SystemRun::ready_time).max().unwrap_or(0))
             }
@@ -152,41 +175,67 @@ impl LessonRun {
                 .advance_time(self.now + 1_000 * rest.parse::<u64>().map_err(|_| "no duration")?),
             "let" => self.assign_server_name(rest)?,
             "do" => self.execute_command(rest)?,
-            "until" => {
-                let [run] = &mut self.runs[..] else {
-                    return Err("two systems can only wait".to_owned());
-                };
-                let scope = ConditionEvaluator { names: &self.names, since };
-                scope.evaluate(run, rest)?;
-                if !run.run_until(self.now + UNTIL_MAX_MICROS, &|run| {
-                    scope.evaluate(run, rest) == Ok(true)
-                }) {
-                    return Err("it never happens".to_owned());
-                }
-                self.now = run.now();
-            }
-            "expect" => {
-                let (side, fact) = match (rest.split_once(' '), self.runs.len()) {
-                    (Some(("left", fact)), 2) => (0, fact),
-                    (Some(("right", fact)), 2) => (1, fact),
-                    (_, 1) => (0, rest),
-                    _ => return Err("the fact must begin with left or right".to_owned()),
-                };
-                if !(ConditionEvaluator { names: &self.names, since })
-                    .evaluate(&self.runs[side], fact)?
-                {
-                    return Err("it is not true".to_owned());
-                }
-            }
+            "until" => self.run_until(rest)?,
+            "expect" => _ = self.check_fact(rest)?,
+            "show" => self.show_fact(rest)?,
             _ => return Err("unknown keyword".to_owned()),
         }
-        self.chapters.last_mut().into_iter().for_each(|chapter| chapter.end = self.now);
+        // The lines after a chapter's last `show` only prepare the next chapter.
+        if let Some(chapter) = self.chapters.last_mut().filter(|it| it.highlights.is_empty()) {
+            chapter.end = self.now;
+        }
+        Ok(())
+    }
+
+    /// Splits a fact into the index of its system and the rest.
+    fn split_side<'f>(&self, fact: &'f str) -> Result<(usize, &'f str), String> {
+        match (fact.split_once(' '), self.runs.len()) {
+            (Some(("left", fact)), 2) => Ok((0, fact)),
+            (Some(("right", fact)), 2) => Ok((1, fact)),
+            (_, 1) => Ok((0, fact)),
+            _ => Err("the fact must begin with left or right".to_owned()),
+        }
+    }
+
+    fn chapter_start(&self) -> u64 {
+        self.chapters.last().map_or(0, |chapter| chapter.start)
+    }
+
+    fn run_until(&mut self, fact: &str) -> Result<(), String> {
+        let (side, fact) = self.split_side(fact)?;
+        let scope = ConditionEvaluator { names: &self.names, since: self.chapter_start() };
+        let run = &mut self.runs[side];
+        scope.evaluate(run, fact)?;
+        let holds = |run: &SystemRun| matches!(scope.evaluate(run, fact), Ok(Some(_)));
+        if !run.run_until(self.now + UNTIL_MAX_MICROS, &holds) {
+            return Err("it never happens".to_owned());
+        }
+        let now = run.now();
+        self.advance_time(now);
+        Ok(())
+    }
+
+    fn check_fact(&self, fact: &str) -> Result<Vec<Highlight>, String> {
+        let (side, fact) = self.split_side(fact)?;
+        let scope = ConditionEvaluator { names: &self.names, since: self.chapter_start() };
+        let highlights = scope.evaluate(&self.runs[side], fact)?.ok_or("it is not true")?;
+        Ok(highlights.into_iter().map(|it| Highlight { side, ..it }).collect())
+    }
+
+    fn show_fact(&mut self, fact: &str) -> Result<(), String> {
+        let highlights = self.check_fact(fact)?;
+        if highlights.is_empty() {
+            return Err("there is nothing to point at".to_owned());
+        }
+        let chapter = self.chapters.last_mut().filter(|chapter| chapter.end == self.now);
+        chapter.ok_or("only the end of a chapter can be shown")?.highlights.extend(highlights);
         Ok(())
     }
 
     fn assign_server_name(&mut self, text: &str) -> Result<(), String> {
         let (name, role) = text.split_once(" = ").ok_or("expected NAME = ROLE")?;
-        let recorder = self.runs[0].recorder();
+        let (side, role) = self.split_side(role)?;
+        let recorder = self.runs[side].recorder();
         let members = recorder.recording.members.iter().enumerate();
         let mut holders = members
             .filter(|(at, _)| recorder.latest_state(*at).is_some_and(|it| it.role == role))
@@ -220,4 +269,9 @@ impl LessonRun {
         self.advance_time(self.now);
         Ok(())
     }
+}
+
+fn parse_row(text: &str) -> Result<Vec<Panel>, String> {
+    let parse = |name: &str| serde_json::from_value(name.into()).map_err(|it| it.to_string());
+    text.split_ascii_whitespace().map(parse).collect()
 }

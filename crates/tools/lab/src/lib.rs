@@ -69,6 +69,7 @@ fn handle_request(request: &[u8]) -> Result<Response, String> {
             version: script::LINK_FORMAT_VERSION,
             systems: systems::ALL_SYSTEMS.iter().map(|system| system.summary.clone()).collect(),
             lessons: lesson::all_lessons()?.into_iter().map(|lesson| lesson.summary).collect(),
+            beginner_path: &lesson::BEGINNER_PATH,
             until_max: limits::UNTIL_MAX,
             commands_max: limits::COMMANDS_MAX,
         }),

@@ -11,3 +11,5 @@ pub(crate) const COMMANDS_MAX: usize = 500;
 pub(crate) const MESSAGES_MAX: usize = 120_000;
 /// A run ends after this many steps of its simulator, or this many changes and notes.
 pub(crate) const EVENTS_MAX: usize = 1_000_000;
+/// A recording shows at most this many znodes at a time.
+pub(crate) const ZNODES_MAX: usize = 100;

@@ -1,13 +1,15 @@
 //! Turns the events of a trace into a recording.
 
+mod reports;
 mod tables;
 
 use crate::limits::{EVENTS_MAX, MESSAGES_MAX};
 use crate::recording::{
     ClientOperation, ClientOutcome, NoteKind, ProcessKind, RecordedMemberState, RecordedMessage,
-    RecordedProcess, Recording, TimelineNote,
+    RecordedProcess, RecordedZnode, Recording, TimelineNote,
 };
 use base::Time;
+use broadcast::EngineKind;
 use sim_kit::view::MemberView;
 use sim_kit::{Command, Event, Trace};
 use std::cell::RefCell;
@@ -29,6 +31,12 @@ pub(crate) struct Recorder {
     /// The reads and writes of the register. Each has the index of its operation, whether it is a
     /// write, and the value.
     pub(crate) accesses: Vec<(usize, bool, u64)>,
+    /// The place of each written value in the order in which replicas apply writes, where known.
+    pub(crate) timestamps: BTreeMap<u64, u64>,
+    /// The engine, if an ensemble runs. Its events are reported in its own terms.
+    pub(crate) engine: Option<EngineKind>,
+    /// For each sequence number of Totem, whether its last packet was routine.
+    is_packet_routine: BTreeMap<String, bool>,
     tables: InternTables,
     /// The messages in flight: for each `Sent` event's id, the indexes of its messages in the
     /// recording.
@@ -86,7 +94,11 @@ impl Recorder {
             Event::State { member, view } => self.record_member_state(at, member, *view),
             Event::Synced { member } => self.recording.syncs.push((at, member)),
             Event::Protocol { member, event } => {
-                self.add_note(now, Some(member), NoteKind::Report, event.to_string())
+                let text = self
+                    .engine
+                    .and_then(|engine| reports::describe(engine, &self.recording, &event));
+                let text = text.unwrap_or_else(|| event.to_string());
+                self.add_note(now, Some(member), NoteKind::Report, text);
             }
             Event::Fault { fault, member } => {
                 self.add_note(now, Some(member), NoteKind::Command, format!("fault: {fault:?}"))
@@ -169,6 +181,19 @@ impl Recorder {
         }
     }
 
+    /// Records the timestamp of the value that an operation has written or read, if it has one.
+    pub(crate) fn record_timestamp(&mut self, operation: usize, timestamp: u64) {
+        let access = self.accesses.iter().rfind(|(it, ..)| *it == operation);
+        self.timestamps.extend(access.map(|(.., value)| (*value, timestamp)));
+    }
+
+    pub(crate) fn record_znodes(&mut self, now: Time, znodes: Vec<RecordedZnode>) {
+        let (at, count) = (self.to_recording_micros(now), znodes.len());
+        if update_timeline(&mut self.recording.znodes, at, znodes) {
+            self.item_count += count;
+        }
+    }
+
     fn record_send(
         &mut self,
         sent: u64,
@@ -183,7 +208,8 @@ impl Recorder {
         }
         self.actor(from.max(to));
         let first = self.recording.messages.len();
-        for view in content {
+        for mut view in content {
+            self.classify_confirmation(&mut view);
             let content = self.tables.intern_content(&mut self.recording, view);
             self.recording.messages.push(RecordedMessage {
                 from,
@@ -195,6 +221,17 @@ impl Recorder {
             });
         }
         first..self.recording.messages.len()
+    }
+
+    /// Totem confirms every packet with `Stored` and `Safe`, also the periodic ones that keep
+    /// sessions alive. A confirmation is routine only if its packet is.
+    fn classify_confirmation(&mut self, message: &mut MessageDescription) {
+        let field = |name| message.fields.iter().find(|(it, _)| *it == name).map(|it| &it.1);
+        if let Some(seq) = field("up to seq") {
+            message.is_routine = self.is_packet_routine.get(seq) == Some(&true);
+        } else if let Some(seq) = field("seq").filter(|_| message.name != "Token") {
+            self.is_packet_routine.insert(seq.clone(), message.is_routine);
+        }
     }
 
     fn record_arrival_or_loss(&mut self, at: u64, messages: Range<usize>, is_lost: bool) {

@@ -42,6 +42,11 @@ pub(crate) struct Recording {
     /// The start and the end of each period in which no write could have succeeded; `null` if the
     /// system does not measure that.
     pub(crate) outages: Option<Vec<(u64, u64)>>,
+    /// The fields that all servers should eventually agree on. The page marks differences in them.
+    pub(crate) replicated_fields: &'static [&'static str],
+    /// One entry for each change of the committed znodes or their watches: its time, and the znodes
+    /// from then on, each after its parent.
+    pub(crate) znodes: Vec<(u64, Vec<RecordedZnode>)>,
     /// The clients' requests.
     pub(crate) operations: Vec<ClientOperation>,
     /// The protocol's invariants.
@@ -49,6 +54,18 @@ pub(crate) struct Recording {
     /// The verdict of each consistency model on the clients' reads and writes; empty if the system
     /// has no reads.
     pub(crate) consistency: Vec<PropertyVerdict>,
+    /// The same for each session guarantee.
+    pub(crate) session_guarantees: Vec<PropertyVerdict>,
+}
+
+/// A znode.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[cfg_attr(test, derive(ts_rs::TS))]
+pub(crate) struct RecordedZnode {
+    /// Its path.
+    pub(crate) path: String,
+    /// Names and values. All znodes have the same names; a value may be empty.
+    pub(crate) fields: Vec<(&'static str, String)>,
 }
 
 impl Recording {
@@ -124,6 +141,9 @@ pub(crate) struct RecordedProcess {
     /// One pair of times for each timer that the member has set: when it was set, and when it is
     /// due. The due time is `null` while the member has no timer.
     pub(crate) timers: Vec<(u64, Option<u64>)>,
+    /// The start and the end of each period in which it ran, but no write through it could have
+    /// succeeded.
+    pub(crate) outages: Vec<(u64, u64)>,
 }
 
 /// A member's part in the system.
@@ -181,6 +201,7 @@ pub(crate) enum DisplayedRole {
 /// An entry of a member's log.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[cfg_attr(test, derive(ts_rs::TS))]
+#[serde(rename_all = "camelCase")]
 pub(crate) struct RecordedLogEntry {
     /// A short label of its place in the order, such as `2:7` for ZAB's epoch and counter.
     pub(crate) position: String,
@@ -188,6 +209,10 @@ pub(crate) struct RecordedLogEntry {
     pub(crate) text: String,
     /// The progress of the entry on this member.
     pub(crate) stage: LogEntryStage,
+    /// The number of its term, epoch or ballot round, which selects its colour.
+    pub(crate) term: Option<u64>,
+    /// Its term or ballot, such as `term 2`; empty if it has none, or if `position` includes it.
+    pub(crate) term_label: String,
 }
 
 /// The progress of a log entry on one member. Each stage includes the ones before it.
@@ -203,6 +228,18 @@ pub(crate) enum LogEntryStage {
     Committed,
     /// Applied to the state that clients read.
     Applied,
+}
+
+impl LogEntryStage {
+    /// The name in lessons and on the page.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            LogEntryStage::Logged => "logged",
+            LogEntryStage::Durable => "durable",
+            LogEntryStage::Committed => "committed",
+            LogEntryStage::Applied => "applied",
+        }
+    }
 }
 
 /// A message between two members.

@@ -96,7 +96,7 @@ fn build_playback(
     let check = format!("{:08x}", recordings.iter().fold(0, Recording::add_to_hash) as u32);
     if script.check.replace(check.clone()).is_some_and(|earlier| earlier != check) {
         let warning = "This link was made with another version of Quorate, or was edited. \
-            The same commands give a different run here.";
+            The run may differ from the one that its author saw.";
         warnings.push(warning.to_owned());
     }
     Playback { script, ready, recordings, chapters: Vec::new(), warnings }

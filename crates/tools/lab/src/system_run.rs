@@ -23,8 +23,6 @@ pub(crate) struct SystemRun {
     steps: usize,
     /// The violation that ended the run, with its time.
     violation: Option<(u64, Violation)>,
-    /// When the current outage began.
-    unavailable_since: Option<u64>,
 }
 
 impl SystemRun {
@@ -40,16 +38,9 @@ impl SystemRun {
         recording.is_model = definition.summary.is_model;
         recording.round_trip = definition.round_trip;
         recording.controls = system.supported_commands();
-        recording.outages = system.is_available().map(|_| Vec::new());
-        Ok(SystemRun {
-            definition,
-            system,
-            recorder,
-            now: 0,
-            steps: 0,
-            violation: None,
-            unavailable_since: None,
-        })
+        recording.replicated_fields = definition.replicated_fields;
+        recording.outages = system.can_write_at(0).map(|_| Vec::new());
+        Ok(SystemRun { definition, system, recorder, now: 0, steps: 0, violation: None })
     }
 
     pub(crate) fn supported_commands(&self) -> Vec<CommandDefinition> {
@@ -179,25 +170,35 @@ impl SystemRun {
     }
 
     fn track_availability(&mut self) {
-        match (self.system.is_available(), self.unavailable_since) {
-            (Some(false), None) => self.unavailable_since = Some(self.now),
-            (Some(true), Some(_)) => self.end_outage(),
-            (Some(_) | None, _) => {}
+        let mut recorder = self.recorder.borrow_mut();
+        let mut is_available = false;
+        for server in recorder.recording.servers().collect::<Vec<_>>() {
+            let Some(can_write) = self.system.can_write_at(server) else { return };
+            let runs =
+                recorder.latest_state(server).is_some_and(|it| it.tone != DisplayedRole::Down);
+            let outages = &mut recorder.recording.members[server].outages;
+            update_outages(outages, self.now, runs && !can_write);
+            is_available |= can_write;
+        }
+        if let Some(outages) = &mut recorder.recording.outages {
+            update_outages(outages, self.now, !is_available);
         }
     }
 
-    fn end_outage(&mut self) {
-        let outage = self.unavailable_since.take().map(|since| (since, self.now));
-        self.recorder.borrow_mut().recording.outages.iter_mut().for_each(|all| all.extend(outage));
-    }
-
-    /// The verdicts so far: on the invariants, and on the clients' history.
-    pub(crate) fn verdicts(&self) -> [Vec<PropertyVerdict>; 2] {
+    /// The verdicts so far: on the invariants, the consistency models and the session guarantees.
+    pub(crate) fn verdicts(&self) -> [Vec<PropertyVerdict>; 3] {
         let recorder = self.recorder();
         let has_reads =
             recorder.recording.controls.iter().any(|definition| definition.verb == "read");
-        let history = if has_reads { verdicts::history_verdicts(&recorder) } else { Vec::new() };
-        [verdicts::invariant_verdicts(self.definition.invariants, self.violation.as_ref()), history]
+        let history = |models| match has_reads {
+            true => verdicts::history_verdicts(&recorder, models),
+            false => Vec::new(),
+        };
+        [
+            verdicts::invariant_verdicts(self.definition.invariants, self.violation.as_ref()),
+            history(&verdicts::CONSISTENCY_MODELS[..]),
+            history(&verdicts::SESSION_GUARANTEES[..]),
+        ]
     }
 
     /// A warning, if the run ended because it reached a limit.
@@ -206,10 +207,21 @@ impl SystemRun {
         self.has_reached_limit().then(|| format!("The run of {title} ends after {seconds} s, because it has reached the limit of events."))
     }
 
-    pub(crate) fn finish(mut self) -> Recording {
-        self.end_outage();
-        let [invariants, consistency] = self.verdicts();
-        Recording { end: self.now, invariants, consistency, ..self.recorder.take().recording }
+    pub(crate) fn finish(self) -> Recording {
+        let [invariants, consistency, session_guarantees] = self.verdicts();
+        let mut recording = self.recorder.take().recording;
+        let of_members = recording.members.iter_mut().map(|member| &mut member.outages);
+        of_members.chain(&mut recording.outages).for_each(|it| update_outages(it, self.now, false));
+        Recording { end: self.now, invariants, consistency, session_guarantees, ..recording }
+    }
+}
+
+/// Begins or ends an outage. The end of one that is in progress is `u64::MAX`.
+fn update_outages(outages: &mut Vec<(u64, u64)>, now: u64, is_out: bool) {
+    match outages.last_mut().filter(|(_, end)| *end == u64::MAX) {
+        None if is_out => outages.push((now, u64::MAX)),
+        Some((_, end)) if !is_out => *end = now,
+        None | Some(_) => {}
     }
 }
 

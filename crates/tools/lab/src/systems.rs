@@ -54,8 +54,9 @@ pub(crate) trait SimulatedSystem {
     /// [`faults::inject_fault`].
     fn execute_custom_command(&mut self, command: &ResolvedCommand) -> Result<bool, CommandError>;
 
-    /// Whether a write could succeed now; `None` if the system does not measure that.
-    fn is_available(&self) -> Option<bool> {
+    /// Whether a write through a server could succeed now; `None` if the system does not measure
+    /// that.
+    fn can_write_at(&self, _server: usize) -> Option<bool> {
         None
     }
 }
@@ -90,6 +91,8 @@ pub(crate) struct SystemDefinition {
     /// As [`crate::recording::Recording::round_trip`].
     pub(crate) round_trip: u64,
     pub(crate) invariants: &'static [Invariant],
+    /// As [`crate::recording::Recording::replicated_fields`].
+    pub(crate) replicated_fields: &'static [&'static str],
     pub(crate) start: StartSystemFn,
 }
 

@@ -3,6 +3,7 @@
 mod lessons;
 mod links;
 mod sandboxes;
+mod verdicts;
 
 use crate::api::{self, Playback, Script};
 use crate::{recording, script};
@@ -46,8 +47,8 @@ fn the_page_has_the_types_of_the_json() {
     let text = [
         "// Generated from api.rs and recording.rs by `UPDATE_EXPECT=1 cargo test -p lab`.\n"
             .to_owned(),
-        declare!(api: Request Response Script Playback Chapter Catalog SystemSummary SystemSetting LessonSummary),
-        declare!(recording: Recording CommandDefinition ArgumentType RecordedProcess ProcessKind RecordedMemberState DisplayedRole RecordedLogEntry LogEntryStage RecordedMessage),
+        declare!(api: Request Response Script Playback Chapter Panel Highlight Catalog SystemSummary SystemSetting LessonSummary),
+        declare!(recording: Recording RecordedZnode CommandDefinition ArgumentType RecordedProcess ProcessKind RecordedMemberState DisplayedRole RecordedLogEntry LogEntryStage RecordedMessage),
         declare!(recording: MessageContent MessageType TimelineNote NoteKind ClientOperation ClientOutcome PropertyVerdict ViolationEvidence),
     ];
     let lines: String =

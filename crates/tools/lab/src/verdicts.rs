@@ -40,8 +40,10 @@ pub(crate) fn invariant_verdicts(
     verdicts
 }
 
-/// Each model with its name, its definition, and what a violation means.
-const CONSISTENCY_MODELS: [(ConsistencyModel, &str, &str, &str); 6] = [
+/// A model with its name, its definition, and what a violation means.
+pub(crate) type ModelDescription = (ConsistencyModel, &'static str, &'static str, &'static str);
+
+pub(crate) const CONSISTENCY_MODELS: [ModelDescription; 3] = [
     (
         ConsistencyModel::Linearizable,
         "linearizable",
@@ -57,35 +59,47 @@ const CONSISTENCY_MODELS: [(ConsistencyModel, &str, &str, &str); 6] = [
     (
         ConsistencyModel::Causal,
         "causal",
-        "A read reflects every write that its client has made or has learned of, even indirectly.",
-        "A read misses a write in its causal past",
+        "Each client sees the writes in some order in which every cause precedes its effects.",
+        "For one client, no order that respects cause and effect explains",
     ),
+];
+
+pub(crate) const SESSION_GUARANTEES: [ModelDescription; 4] = [
     (
         ConsistencyModel::ReadYourWrites,
         "read your writes",
-        "A client never reads a value that its own earlier write has replaced.",
-        "A client misses its own write",
+        "A client never reads an older value than it has written.",
+        "A client reads an older value than it has written",
     ),
     (
         ConsistencyModel::MonotonicReads,
         "monotonic reads",
         "A client never reads an older value than it has read before.",
-        "A client reads backwards in time",
+        "A client reads an older value than before",
     ),
     (
         ConsistencyModel::MonotonicWrites,
         "monotonic writes",
-        "The writes of one client are never seen in reverse order.",
-        "A client sees two writes in reverse order",
+        "Replicas order the writes of one client as the client made them.",
+        "The replicas order a client's write before its earlier one",
+    ),
+    (
+        ConsistencyModel::WritesFollowReads,
+        "writes follow reads",
+        "Replicas order a write after the values that its client has read.",
+        "The replicas order a write before a value that its client had read",
     ),
 ];
 
 /// The verdicts on the reads and writes so far.
-pub(crate) fn history_verdicts(recorder: &Recorder) -> Vec<PropertyVerdict> {
+pub(crate) fn history_verdicts(
+    recorder: &Recorder,
+    models: &[ModelDescription],
+) -> Vec<PropertyVerdict> {
     let operations = &recorder.recording.operations;
     let mut times: Vec<u64> = operations.iter().filter_map(|it| it.returned).collect();
     times.sort();
-    let verdict = |(model, name, about, meaning): (ConsistencyModel, _, _, &str)| {
+    let verdict = |&(model, name, about, meaning): &ModelDescription| {
         let proof = |at: u64| {
             let (indexes, calls) = history_at(recorder, at);
             Some(
@@ -114,7 +128,7 @@ pub(crate) fn history_verdicts(recorder: &Recorder) -> Vec<PropertyVerdict> {
         });
         PropertyVerdict { name, about, violation }
     };
-    CONSISTENCY_MODELS.into_iter().map(verdict).collect()
+    models.iter().map(verdict).collect()
 }
 
 /// The history as the clients know it at time `at`. Also returns the index of each call's
@@ -132,10 +146,9 @@ fn history_at(recorder: &Recorder, at: u64) -> (Vec<usize>, Vec<RegisterCall>) {
             ClientOutcome::Unknown if is_write && it.invoked <= at => None,
             ClientOutcome::Unknown | ClientOutcome::Failed => return None,
         };
-        Some((
-            index,
-            RegisterCall { client: it.client, is_write, value, invoked: it.invoked, returned },
-        ))
+        let (client, invoked) = (it.client, it.invoked);
+        let timestamp = recorder.timestamps.get(&value).copied().unwrap_or(0);
+        Some((index, RegisterCall { client, is_write, value, timestamp, invoked, returned }))
     };
     let mut calls: Vec<_> = recorder.accesses.iter().filter_map(call).collect();
     calls.sort_by_key(|(index, _)| *index);

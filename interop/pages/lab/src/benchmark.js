@@ -93,7 +93,7 @@ async function measureLessons(lab) {
   const reader = await Reader.start(lab);
   const [steps, jumps] = [[], []].map(() => /** @type {number[]} */ ([]));
   for (const { id } of lab.catalog.lessons) {
-    await reader.open(formatLink({ lesson: id }, 0));
+    await reader.open(formatLink({ lesson: id }));
     steps.push(...(await latencies(reader, repeat(["ArrowRight"], 15))));
     jumps.push(...(await latencies(reader, repeat(["End", "Home"], 3))));
   }

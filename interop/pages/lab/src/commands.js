@@ -16,7 +16,7 @@ export const commandTests = [
       const { chapters, script, recordings } = await lab.play({ lesson });
       const at = chapters[0].end;
       const [{ id, name }] = recordings[0].members;
-      await reader.open(formatLink({ lesson }, at));
+      await reader.open(formatLink({ lesson, check: script.check }, at));
       await reader.press("m");
       const crash = page.locator('.inspector button[title^="crash "]');
       const branch = await reader.rerun(() => crash.click());

@@ -30,6 +30,20 @@ export const linkTests = [
     },
   },
   {
+    name: "links of an earlier release open, and say that they are from another version",
+    options: { reducedMotion: "reduce" },
+    async body(reader) {
+      const links = [
+        "#lesson=stale-read&at=3254000",
+        "#v=1&system=raft&seed=1&until=8000000&do=3001000+write+A+1&check=e8f88090&at=3100000",
+      ];
+      for (const link of links) {
+        await reader.open(link);
+        await reader.page.locator(".warning").getByText("another version").waitFor();
+      }
+    },
+  },
+  {
     name: "an invalid link gets a message and a way back, and its text stays text",
     options: { reducedMotion: "reduce" },
     async body(reader) {

@@ -16,6 +16,7 @@ export const playbackTests = [
       await reader.button("Pause playback").click();
       assert.equal(await page.locator(".topics a").count(), lab.catalog.lessons.length);
       assert.equal(await page.locator(".sandboxes a").count(), lab.catalog.systems.length);
+      assert.equal(await page.locator(".path a").count(), lab.catalog.beginnerPath.length);
       await reader.checkAccessibility();
 
       await page.getByRole("link", { name: "Start the first lesson" }).click();
@@ -27,6 +28,10 @@ export const playbackTests = [
       await reader.cursorReaches(chapters[1].end);
       await reader.button("Previous chapter").click();
       await reader.cursorReaches(chapters[0].end);
+
+      await reader.press("End");
+      await reader.button("Next lesson").click();
+      await page.waitForURL(new RegExp(`lesson=${lab.catalog.beginnerPath[1]}&path`));
     },
   },
   {
@@ -94,15 +99,18 @@ export function lessonTest({ id, title, isModel }, colorScheme) {
     options: { colorScheme, reducedMotion: "reduce" },
     async body(reader) {
       const { page } = reader;
-      const { chapters } = await reader.lab.play({ lesson: id });
+      const { chapters, script } = await reader.lab.play({ lesson: id });
       await reader.open(formatLink({ lesson: id }));
       assert.equal(await reader.button("Pause playback").count(), 0);
       assert.equal(await page.locator("h1").textContent(), title);
       assert.equal((await page.getByText("Teaching model", { exact: true }).count()) > 0, isModel);
       await reader.button("Replay this chapter").click();
-      for (const { end, caption } of chapters) {
-        await reader.cursorReaches(end);
-        assert.equal(await page.locator(".caption p").textContent(), caption);
+      for (const chapter of chapters) {
+        await reader.cursorReaches(chapter.end);
+        assert.equal(await page.locator(".caption p").textContent(), chapter.caption);
+        const panels = chapter.panels.flat().length * script.systems.length;
+        assert.equal(await page.locator(".views .panel").count(), panels);
+        await reader.checkHighlights(chapter);
         await reader.checkLayout();
         await reader.press("n");
       }

@@ -1,11 +1,13 @@
 // A browser tab, operated as a reader operates it, and the runner of the tests.
 
 /** @import { BrowserContextOptions, Page } from "playwright-core" */
+/** @import { Chapter } from "../../../../crates/tools/lab/pages/types.js" */
 /** @import { Lab } from "./harness.js" */
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { collectProblems, findViolations } from "../../src/chromium.js";
 import { report } from "../../src/script.js";
+import { findHiddenHighlights } from "./highlights.js";
 
 /** @type {typeof import("../../../../crates/tools/lab/pages/run/link.js")} */
 const { formatLink, parseLink } = await importFromPage("run/link.js");
@@ -64,7 +66,19 @@ export class Reader {
     const { page } = this;
     if (page.url() === "about:blank") await this.load(fragment);
     else await this.#follow(fragment);
-    await page.locator(".cluster svg").first().waitFor();
+    await page.locator(".workbench, .preview").waitFor();
+    await this.#drawn();
+  }
+
+  /** Waits until the drawings have measured their panels. */
+  async #drawn() {
+    await this.page
+      .locator(":is(.cluster, .space-time):not(:has(svg))")
+      .first()
+      .waitFor({ state: "detached" });
+    await this.page.evaluate(
+      () => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))),
+    );
   }
 
   /** @param {string} fragment */
@@ -138,6 +152,15 @@ export class Reader {
   /** Fails on any violation of axe-core's rules. */
   async checkAccessibility() {
     assert.deepEqual(await findViolations(this.page), []);
+  }
+
+  /**
+   * Fails unless everything that a chapter points at is highlighted, and can be read.
+   * @param {Chapter} chapter
+   */
+  async checkHighlights({ caption, highlights }) {
+    await this.#drawn();
+    assert.deepEqual(await this.page.evaluate(findHiddenHighlights, highlights), [], caption);
   }
 
   /** Fails if the page scrolls, or a drawing has a coordinate that is not a number. */

@@ -19,21 +19,29 @@ await withLab(binary, async (lab) => {
     reducedMotion: "reduce",
     ...(values.tablet && { viewport: TABLET }),
   });
-  const save = async (/** @type {string} */ name, /** @type {string} */ fragment) => {
+  /**
+   * @param {string} name
+   * @param {string} fragment
+   * @param {import("../../../../crates/tools/lab/pages/types.js").Chapter} [chapter]
+   */
+  const save = async (name, fragment, chapter) => {
     if (names.length > 0 && !names.some((part) => name.includes(part))) return;
     await reader.open(fragment);
     const path = join(directory, `${name}.png`);
     await reader.page.screenshot({ path, fullPage: true });
     console.log(path);
+    if (chapter) {
+      await reader
+        .checkHighlights(chapter)
+        .catch(({ actual }) => reader.problems.push(`${name}: ${actual}`));
+    }
   };
   await save("home", "");
   for (const { id } of lab.catalog.lessons) {
-    const { chapters } = await lab.play({ lesson: id }).catch((error) => {
-      reader.problems.push(error.message);
-      return { chapters: [] };
-    });
-    for (const [at, { end }] of chapters.entries()) {
-      await save(`lesson-${id}-${at + 1}`, formatLink({ lesson: id }, end));
+    const { chapters, script } = await lab.play({ lesson: id });
+    for (const [at, chapter] of chapters.entries()) {
+      const link = formatLink({ lesson: id, check: script.check }, chapter.end);
+      await save(`lesson-${id}-${at + 1}`, link, chapter);
     }
   }
   for (const { id, until } of lab.catalog.systems) {

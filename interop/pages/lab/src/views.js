@@ -45,10 +45,11 @@ export const viewTests = [
     async body(reader) {
       const { page, lab } = reader;
       const id = "stale-read";
-      const { recordings } = await lab.play({ lesson: id });
+      const { recordings, script } = await lab.play({ lesson: id });
       const evidence = recordings[0].consistency[0]?.violation;
       assert(evidence);
-      await reader.open(formatLink({ lesson: id }, evidence.at - 1));
+      await reader.open(formatLink({ lesson: id, check: script.check }, evidence.at - 1));
+      await page.getByLabel("All panels").check();
       assert.equal(await page.locator(".chip.violated").count(), 0);
       await reader.tab("Checks").click();
       await reader
@@ -62,12 +63,18 @@ export const viewTests = [
     },
   },
   {
-    name: "the diagrams are saved as SVG with their colours",
+    name: "the diagrams are saved as SVG with their colours, and with the parts outside the window",
     async body(reader) {
       const { page } = reader;
-      const run = reader.sandbox("raft");
-      await reader.open(formatLink({ run }, run.until));
+      const commands = Array.from(
+        { length: 70 },
+        (_, at) => `${3_000_000 + at * 60_000} write A 1`,
+      );
+      const run = { ...reader.sandbox("raft"), commands };
+      const [{ messages, contents, kinds }] = (await reader.lab.play({ run })).recordings;
+      await reader.open(formatLink({ run }, 3_100_000));
       await reader.tab("Client history").click();
+      const files = [];
       const buttons = await reader.button(/^Save as SVG/).all();
       assert.equal(buttons.length, 3);
       for (const button of buttons) {
@@ -76,7 +83,60 @@ export const viewTests = [
         assert.match(text, /^<svg [^>]*xmlns="http:\/\/www.w3.org\/2000\/svg"/);
         assert.match(text, /<text [^>]*fill="rgb\(/);
         assert.doesNotMatch(text, /var\(|class=/);
+        files.push(text);
       }
+      const [, diagram, history] = files;
+      const sent = messages.filter(({ content }) => !kinds[contents[content].kind].isRoutine);
+      assert.equal(diagram.match(/<title[^>]*>[^<]* from (server|client) /g)?.length, sent.length);
+      assert.equal(history.match(/<title/g)?.length, commands.length);
+    },
+  },
+  {
+    name: "both diagrams of a comparison zoom and scroll together",
+    options: { reducedMotion: "reduce" },
+    async body(reader) {
+      const { page, lab } = reader;
+      const lesson = "zab-and-raft";
+      const { chapters, script } = await lab.play({ lesson });
+      await reader.open(formatLink({ lesson, check: script.check }, chapters[1].end));
+      const diagrams = page.locator(".space-time");
+      /** Waits until both diagrams are at the same place, which is not `before`. */
+      const place = async (before = "") => {
+        const found = await page.waitForFunction((before) => {
+          const [left, right] = [...document.querySelectorAll(".space-time")].map(
+            ({ scrollLeft, scrollWidth }) => `${Math.round(scrollLeft)} of ${scrollWidth}`,
+          );
+          return left === right && left !== before && left;
+        }, before);
+        return String(await found.jsonValue());
+      };
+      const fitted = await place();
+      await reader.button("Zoom in").first().click();
+      const zoomed = await place(fitted);
+      await diagrams.last().evaluate((element) => element.scrollBy(-100, 0));
+      const scrolled = await place(zoomed);
+      await reader.button("Fit").last().click();
+      assert.equal(await place(scrolled), fitted);
+      await reader.checkHighlights(chapters[1]);
+
+      // The check of the highlights must be able to fail.
+      for (let step = 0; step < 6; step++) await reader.button("Zoom in").first().click();
+      await assert.rejects(reader.checkHighlights(chapters[1]));
+    },
+  },
+  {
+    name: "a sandbox shows the members' states and the znodes",
+    async body(reader) {
+      const { page } = reader;
+      const commands = ["3000000 partition 1", "3000000 write B 2", "3100000 ephemeral B /alive"];
+      await reader.open(formatLink({ run: { ...reader.sandbox("zab"), commands } }, 3_300_000));
+      await reader.tab("State").click();
+      const differing = page.getByRole("row").filter({ has: page.locator(".differs") });
+      assert.deepEqual(await differing.getByRole("rowheader").allTextContents(), ["server 1"]);
+      await reader.tab("Znodes").click();
+      await page.getByRole("row", { name: /\/alive ephemeral 0 B / }).waitFor();
+      await reader.checkLayout();
+      await reader.checkAccessibility();
     },
   },
   {

@@ -14,6 +14,8 @@ use std::hash::{Hash, Hasher};
 pub(crate) struct SlotVote<'l> {
     pub(crate) ballot: Ballot,
     pub(crate) value: BorrowedValue<'l>,
+    /// The record that holds it in this member's journal.
+    pub(crate) lsn: Lsn,
 }
 
 /// Votes that were written to the journal together.
@@ -69,7 +71,7 @@ impl VotesBySlot {
         self.batches.range(first..).flat_map(move |batch| {
             let skipped = slot.saturating_sub(batch.run.first) as usize;
             let values = batch.run.range(skipped..batch.run.len());
-            values.map(|value| SlotVote { ballot: batch.run.ballot, value })
+            values.map(|value| SlotVote { ballot: batch.run.ballot, value, lsn: batch.lsn })
         })
     }
 

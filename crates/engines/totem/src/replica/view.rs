@@ -75,12 +75,10 @@ fn datagram_view(message: &Message) -> MessageDescription {
         }
         Message::Stored(_, upto) => {
             new("Stored", "Reports packets that are on disk, sooner than the token would.")
-                .routine()
                 .with(&[("up to seq", upto)])
         }
         Message::Safe(_, upto) => {
             new("Safe", "Says that all members have stored the packets, so they may be applied.")
-                .routine()
                 .with(&[("up to seq", upto)])
         }
         Message::Leave(_) => {
@@ -158,7 +156,6 @@ impl Replica {
             ("ring", &status.ring),
             ("members", &view::describe_nodes(&status.members)),
             ("holds token", &self.ring.held_token.is_some()),
-            ("epoch", &status.epoch),
         ])
     }
 }

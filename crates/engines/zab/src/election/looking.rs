@@ -53,6 +53,14 @@ pub(crate) struct ElectionOutcome {
 }
 
 impl LookingState {
+    /// This member's candidate, and the voters that are known to vote for it. `None` if this member
+    /// has no vote.
+    pub(crate) fn tally(&self) -> Option<(NodeId, Vec<NodeId>)> {
+        let agree = self.received_votes.iter().filter(|(_, it)| it.vote == self.proposal);
+        (self.proposal != Vote::NONE)
+            .then(|| (self.proposal.leader, agree.map(|(node, _)| *node).collect()))
+    }
+
     /// Begins a new round.
     pub(crate) fn begin(
         state: &mut CommonMemberState,

@@ -47,6 +47,12 @@ impl Registry {
         Ok(())
     }
 
+    /// The id under which version vectors count this agent's writes. It changes at each start.
+    #[must_use]
+    pub fn writer_id(&self) -> crate::WriterId {
+        self.note_store.writer_id()
+    }
+
     /// Checks that this agent has seen everything that the session has. Call it before a query if
     /// the client needs monotonic reads.
     ///

@@ -23,7 +23,7 @@ use keeper::ReconfigContext;
 use replication::{ConfigFileSummary, Configuration, ConfigurationError, MembershipStatus};
 use std::collections::BTreeMap;
 use std::fmt;
-use trace::view::RoleDescription;
+use trace::view::{LogEntryDescription, RoleDescription, SummarizeItem};
 use trace::{EnsembleEvent, Event};
 use tree::Tree;
 use wire::quorum::{Membership, PeerState, PeerStatus, ServerSpec};
@@ -291,6 +291,10 @@ impl<E: JournalEngine> MemberEngine for JournalEngineAdapter<E> {
 
     fn view(&self) -> Option<RoleDescription> {
         Some(self.engine.view())
+    }
+
+    fn log_view(&self, count: u64, summarize: SummarizeItem) -> Option<Vec<LogEntryDescription>> {
+        self.engine.log_view(count, summarize)
     }
 
     fn status(&self) -> Option<PeerStatus> {

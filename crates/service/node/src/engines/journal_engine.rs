@@ -7,7 +7,7 @@ use broadcast::{Input, LinkId, LogSlot, OrderingMode, Output};
 use replication::{ConfigFileSummary, Configuration, MembershipStatus};
 use std::collections::BTreeMap;
 use std::fmt;
-use trace::view::RoleDescription;
+use trace::view::{LogEntryDescription, RoleDescription, SummarizeItem};
 
 /// An engine with an elected leader, with the queries that the service needs beyond the contract.
 pub(super) trait JournalEngine:
@@ -52,6 +52,11 @@ pub(super) trait JournalEngine:
 
     /// As [`MemberEngine::view`].
     fn view(&self) -> RoleDescription;
+
+    /// As [`MemberEngine::log_view`].
+    fn log_view(&self, _count: u64, _: SummarizeItem) -> Option<Vec<LogEntryDescription>> {
+        None
+    }
 
     /// The leader, if the member knows one. This may be the member itself.
     fn leader(&self) -> Option<NodeId>;

@@ -9,12 +9,17 @@ use base::{NodeId, Rng, Time, Zxid};
 use broadcast::{ItemBytes, LogSlot, Output, RecoveredJournal};
 use bytes::Bytes;
 use paxos::{Config, Paxos, Role, SlotPosition, VoteRun};
+use trace::view::{LogEntryDescription, SummarizeItem};
 use wire::quorum::Membership;
 
 engine_config!(PaxosConfig, Paxos, "Paxos", names = reconfiguration_in);
 
 impl JournalEngine for Paxos {
     delegate!(leader);
+
+    fn log_view(&self, count: u64, summarize: SummarizeItem) -> Option<Vec<LogEntryDescription>> {
+        Some(Paxos::log_view(self, count, summarize))
+    }
 
     fn committed_at(&self) -> Zxid {
         self.chosen_at()

@@ -8,12 +8,17 @@ use crate::recovery::RecoverError;
 use base::{NodeId, Rng, Time, Zxid};
 use broadcast::RecoveredJournal;
 use raft::{Config, Raft, Role};
+use trace::view::{LogEntryDescription, SummarizeItem};
 use wire::quorum::Membership;
 
 engine_config!(RaftConfig, Raft, "Raft", names = reconfiguration_in);
 
 impl JournalEngine for Raft {
     delegate!(leader);
+
+    fn log_view(&self, count: u64, summarize: SummarizeItem) -> Option<Vec<LogEntryDescription>> {
+        Some(Raft::log_view(self, count, summarize))
+    }
 
     fn committed_at(&self) -> Zxid {
         Raft::committed_at(self)

@@ -6,6 +6,7 @@ use crate::contract::Output;
 use crate::shared::SharedTreeAccess;
 use base::{NodeId, Time, Zxid};
 use broadcast::{LinkId, OrderingMode};
+use trace::view::{LogEntryDescription, SummarizeItem};
 use wire::quorum::{Membership, PeerStatus};
 
 impl<S: SharedTreeAccess> Member<S> {
@@ -20,6 +21,13 @@ impl<S: SharedTreeAccess> Member<S> {
     #[must_use]
     pub fn role_view(&self) -> Option<trace::view::RoleDescription> {
         self.engine.view()
+    }
+
+    /// The last `count` entries of the log, with their indexes and terms; `None` unless the engine
+    /// is Raft or Multi-Paxos.
+    #[must_use]
+    pub fn log_view(&self, count: u64, summary: SummarizeItem) -> Option<Vec<LogEntryDescription>> {
+        self.engine.log_view(count, summary)
     }
 
     /// The members of this member's ring; `None` unless the engine is Totem.

@@ -7,10 +7,11 @@ import { h as createElement } from "../vendor/preact.js";
 export { useEffect, useLayoutEffect, useMemo, useRef, useState } from "../vendor/hooks.js";
 export { Fragment, render } from "../vendor/preact.js";
 
+/** @typedef {{ [name: `data-${string}`]: string | undefined }} DataAttributes */
 /** @typedef {keyof JSX.IntrinsicElements | ((props: never) => ComponentChildren)} Tag */
 /**
  * @template {Tag} T
- * @typedef {T extends keyof JSX.IntrinsicElements ? JSX.IntrinsicElements[T]
+ * @typedef {T extends keyof JSX.IntrinsicElements ? JSX.IntrinsicElements[T] & DataAttributes
  *   : T extends (props: infer P) => unknown ? P & Attributes : never} Props
  */
 

@@ -103,24 +103,30 @@ impl GossipProgram for AgentProcess {
         send_http_request(cluster, host, "PUT", "/v1/agent/check/pass/alive", "");
     }
 
-    fn trace_fields(&self) -> Fields {
-        let registry = self.core.registry();
+    fn trace_fields(&self, cluster: &GossipCluster<AgentProcess>) -> Fields {
+        // A query fills the registry's caches, and observing must not change a run.
+        let mut registry = self.core.registry().clone();
+        let service = registry.service(TRACED_SERVICE);
+        let healthy = service.offered_instances().filter(|it| it.passes_own_checks());
+        let mut instances: Vec<_> = healthy.map(|it| &it.id).collect();
+        instances.sort();
+        let mut fields = vec![("instances", comma_separated(instances))];
         let SubjectNotes { notes, context, .. } =
             registry.notes(&NoteSubject::Service(TRACED_SERVICE.to_owned()));
-        let mut fields = vec![("registry hash", format!("{:04x}", registry.hash() as u16))];
-        if !notes.is_empty() {
-            let mut texts: Vec<_> = notes.into_iter().map(|note| note.text).collect();
-            texts.sort();
-            let vector =
-                context.iter().map(|(actor, count)| format!("{:03x}:{count}", actor.0 & 0xfff));
-            fields.splice(
-                ..0,
-                [
-                    ("overrides", comma_separated(texts)),
-                    ("version vector", comma_separated(vector)),
-                ],
-            );
+        if notes.is_empty() {
+            return fields;
         }
+        let mut texts: Vec<_> = notes.into_iter().map(|note| note.text).collect();
+        texts.sort();
+        let count_of = |(writer, count)| {
+            let is_writer = |agent: &AgentProcess| agent.core.registry().writer_id() == writer;
+            let host = cluster.hosts.iter().find(|host| host.swim.as_ref().is_some_and(is_writer));
+            host.map_or(format!("ended run: {count}"), |it| format!("agent {}: {count}", it.name))
+        };
+        let mut vector: Vec<_> = context.iter().map(count_of).collect();
+        vector.sort();
+        fields.push(("overrides", comma_separated(texts)));
+        fields.push(("version vector", comma_separated(vector)));
         fields
     }
 }

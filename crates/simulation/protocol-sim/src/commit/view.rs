@@ -6,6 +6,18 @@ use base::NodeId;
 use sim_kit::view::{EntryProgress, LogEntryView, MemberView};
 use trace::view::{MessageDescription, RoleCategory, RoleDescription, comma_separated};
 
+/// The balance of each account before the transaction, and the amount of each transfer.
+const BALANCE: i64 = 100;
+const TRANSFER: i64 = 20;
+
+/// A database's vote, for the observer of the trace.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct TracedVote {
+    name: &'static str,
+    /// Whether it has reached the coordinator.
+    has_arrived: bool,
+}
+
 impl CommitSimulation {
     /// Shows all processes to the observer of the trace.
     pub fn trace_member_states(&mut self) {
@@ -46,9 +58,16 @@ impl CommitSimulation {
         }
         let process = &self.processes[&id];
         let role = process.role.as_ref().map(|role| match role {
-            CommitRole::Participant(participant) => participant_role(participant.stage()),
+            CommitRole::Participant(participant) => self.database_role(id, participant.stage()),
             CommitRole::Coordinator(it) => {
-                coordinator_role(it.outcome(), self.wakes_at(id).is_some())
+                let received = self.traced_votes.iter().filter(|(_, vote)| vote.has_arrived);
+                let votes = received.map(|(from, vote)| format!("{} from {}", vote.name, from.0));
+                // A commit is decided only once its record is on the disk.
+                let mut pending = process.disk.writes.pending().iter().map(|(_, record)| *record);
+                let is_syncing = pending.any(|record| record == Some(DurableRecord::Committed));
+                let is_waiting = is_syncing || self.wakes_at(id).is_some();
+                coordinator_role(it.outcome().filter(|_| !is_syncing), is_waiting)
+                    .with(&[("votes received", &comma_separated(votes))])
             }
         });
         let durable = process
@@ -66,6 +85,34 @@ impl CommitSimulation {
         MemberView { log: log.collect(), ..view }
     }
 
+    /// The protocol has no data. As an illustration, each database has one account, and the
+    /// transaction transfers money from the first account to each of the others.
+    fn database_role(&self, id: NodeId, stage: ParticipantStage) -> RoleDescription {
+        let payees = self.participants().len() as i64 - 1;
+        let change = if id.0 == 1 { -TRANSFER * payees } else { TRANSFER };
+        let (balance, pending, row) = match stage {
+            ParticipantStage::Finished(Outcome::Commit) => (BALANCE + change, None, "free"),
+            ParticipantStage::Finished(Outcome::Abort) => (BALANCE, None, "free"),
+            ParticipantStage::Working
+            | ParticipantStage::Prepared
+            | ParticipantStage::PreCommitted => (BALANCE, Some(format!("{change:+}")), "locked"),
+        };
+        participant_role(stage).with(&[
+            ("balance", &balance),
+            ("uncommitted", &comma_separated(pending)),
+            ("row", &row),
+            ("vote", &comma_separated(self.traced_votes.get(&id).map(|vote| vote.name))),
+        ])
+    }
+
+    /// Remembers the vote, if the event is the arrival of one.
+    fn remember_vote(&mut self, event: &CommitSimEvent, has_arrived: bool) {
+        if let CommitSimEvent::Arrives { from, message: Message::Vote(is_yes), .. } = event {
+            let vote = TracedVote { name: if *is_yes { "yes" } else { "no" }, has_arrived };
+            self.traced_votes.entry(*from).or_insert(vote).has_arrived |= has_arrived;
+        }
+    }
+
     /// Records a message that is about to be added to the queue, or that the network drops.
     pub(super) fn trace_send(&mut self, event: &CommitSimEvent, is_carried: bool) {
         let Some((from, to)) = event.sender_and_receiver().filter(|_| self.trace.is_on()) else {
@@ -74,6 +121,7 @@ impl CommitSimulation {
         let (from, to, id) =
             (self.process_index(from), self.process_index(to), self.events.added_count() + 1);
         let content = event.arriving_message_view().into_iter().collect();
+        self.remember_vote(event, false);
         self.trace.record(self.now, || match is_carried {
             true => sim_kit::Event::Sent { id, from, to, content },
             false => sim_kit::Event::Dropped { from, to, content },
@@ -89,12 +137,13 @@ impl CommitSimulation {
             None if self.down.contains(&target) => return,
             None => sim_kit::Event::Synced { member: self.process_index(target) },
         };
+        self.remember_vote(event, matches!(shown, sim_kit::Event::Delivered { .. }));
         self.trace.record(self.now, || shown);
     }
 }
 
 fn log_entry_view(text: &str, progress: EntryProgress) -> LogEntryView {
-    LogEntryView { position: String::new(), text: text.to_owned(), progress }
+    LogEntryView::new("", text, progress)
 }
 
 fn log_record_name(record: DurableRecord) -> &'static str {
@@ -128,8 +177,7 @@ fn participant_role(stage: ParticipantStage) -> RoleDescription {
             (RoleCategory::Failed, "aborted", "Its changes are undone.")
         }
     };
-    let rows = if matches!(stage, ParticipantStage::Finished(_)) { "free" } else { "locked" };
-    RoleDescription::new(class, name, about).with(&[("rows", &rows)])
+    RoleDescription::new(class, name, about)
 }
 
 fn coordinator_role(outcome: Option<Outcome>, is_waiting: bool) -> RoleDescription {

@@ -40,6 +40,7 @@ pub struct CommitSimulation {
     config: Config,
     pub(super) processes: BTreeMap<NodeId, SimProcess>,
     pub(super) outcome_replicas: BTreeMap<NodeId, OutcomeReplica>,
+    pub(super) traced_votes: BTreeMap<NodeId, super::view::TracedVote>,
     /// The clocks that a command has moved forward.
     pub(super) clocks: BTreeMap<NodeId, Clock>,
     /// The processes that a command has paused, each with the end of its pause.
@@ -107,6 +108,7 @@ impl CommitSimulation {
             } else {
                 BTreeMap::new()
             },
+            traced_votes: BTreeMap::new(),
             clocks: BTreeMap::new(),
             paused: BTreeMap::new(),
             down: BTreeSet::new(),

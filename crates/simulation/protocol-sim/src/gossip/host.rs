@@ -44,7 +44,7 @@ pub trait GossipProgram: Machine<Input = Input, Output = Output> + Debug + Sized
 
     /// The program's fields for an observer of the trace, in addition to the program's view of the
     /// members.
-    fn trace_fields(&self) -> Fields {
+    fn trace_fields(&self, _: &GossipCluster<Self>) -> Fields {
         Vec::new()
     }
 }

@@ -17,7 +17,7 @@ impl<G: GossipProgram> GossipCluster<G> {
             return;
         }
         let host = &self.hosts[at];
-        let role = host.swim.as_ref().map(|program| role_view(host, program));
+        let role = host.swim.as_ref().map(|program| role_view(self, host, program));
         let is_paused = role.is_some() && !host.is_running();
         let view = MemberView::new("agent", &host.name, role);
         self.trace.record_state(
@@ -28,7 +28,11 @@ impl<G: GossipProgram> GossipCluster<G> {
     }
 }
 
-fn role_view<G: GossipProgram>(host: &SimGossipHost<G>, program: &G) -> RoleDescription {
+fn role_view<G: GossipProgram>(
+    cluster: &GossipCluster<G>,
+    host: &SimGossipHost<G>,
+    program: &G,
+) -> RoleDescription {
     let swim = program.swim();
     let (mut suspects, mut dead) = (Vec::new(), Vec::new());
     for seen in swim.members() {
@@ -50,7 +54,7 @@ fn role_view<G: GossipProgram>(host: &SimGossipHost<G>, program: &G) -> RoleDesc
             "It probes one member in each protocol period.",
         )
     };
-    role.fields = program.trace_fields();
+    role.fields = program.trace_fields(cluster);
     role.with(&[
         ("living", &swim.live_member_count()),
         ("suspect", &format_names(&suspects)),

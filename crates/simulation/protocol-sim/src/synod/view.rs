@@ -39,12 +39,14 @@ impl SynodCluster {
             };
             RoleDescription::new(class, name, about).with(&[
                 ("promised", &promised),
-                ("vote", &comma_separated(vote.map(|vote| text(&vote.value)))),
+                ("accepted ballot", &comma_separated(vote.map(|vote| vote.ballot))),
+                ("accepted value", &comma_separated(vote.map(|vote| text(&vote.value)))),
                 ("chosen", &comma_separated(chosen.map(text))),
             ])
         });
         let log = vote.into_iter().map(|vote| LogEntryView {
-            position: vote.ballot.to_string(),
+            position: String::new(),
+            term: Some((vote.ballot.round, format!("ballot {}", vote.ballot))),
             text: text(&vote.value).into_owned(),
             progress: if chosen == Some(&vote.value) {
                 EntryProgress::Committed

@@ -4,13 +4,20 @@
 //! No value is written twice, so the value of a read identifies the write that it saw. Because of
 //! this, every check runs in polynomial time. The register starts with [`INITIAL_VALUE`].
 //!
-//! Sources: Gibbons, Korach, "Testing shared memories", 1997; Bouajjani, Enea, Guerraoui, Hamza,
-//! "On verifying causal consistency", 2017; Terry et al., "Session guarantees", 1994.
+//! The first three models ask whether *some* order of the calls explains the reads. The session
+//! guarantees are defined over the order in which the replicas really apply writes (`WriteOrder`),
+//! which the calls' timestamps give. A write replaces the whole value, so a replica that has a
+//! later write counts as having the earlier ones.
+//!
+//! Sources: Gibbons, Korach, "Testing shared memories", 1997; Ahamad et al., "Causal memory", 1995;
+//! Terry et al., "Session guarantees for weakly consistent replicated data", 1994.
 
+#[cfg(test)]
+mod definitions;
 #[cfg(test)]
 mod tests;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// The value of the register before the first write.
 pub const INITIAL_VALUE: u64 = 0;
@@ -24,28 +31,34 @@ pub struct RegisterCall {
     pub is_write: bool,
     /// The value.
     pub value: u64,
+    /// The place of `value` in the order in which replicas apply writes; 0 for the initial value.
+    /// It does not matter for a write with an unknown outcome that no read has returned.
+    pub timestamp: u64,
     /// When the client made the call.
     pub invoked: u64,
     /// When the client learned of its success; `None` for a write with an unknown outcome.
     pub returned: Option<u64>,
 }
 
-/// A consistency model. Each of the first three models implies all models listed after it. The last
-/// three are independent of each other.
+/// A consistency model. Linearizability implies sequential consistency, which implies causal
+/// consistency. The four session guarantees together imply sequential consistency.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConsistencyModel {
     /// One order of all calls explains the reads and respects real time.
     Linearizable,
     /// One order of all calls explains the reads and respects each client's own order.
     Sequential,
-    /// No read returns a value that a write in the read's causal past has overwritten.
+    /// For each client, one order of its reads and all writes explains the reads and respects
+    /// causality.
     Causal,
-    /// No read returns a value that an earlier write of the same client has overwritten.
+    /// A read returns the client's earlier write, or a later one.
     ReadYourWrites,
-    /// No read returns an older value than an earlier read of the same client.
+    /// A read returns the value of the client's earlier read, or a later one.
     MonotonicReads,
-    /// No client sees the writes of any one client in reverse order.
+    /// A write is ordered after the client's earlier writes.
     MonotonicWrites,
+    /// A write is ordered after the values that the client has read before.
+    WritesFollowReads,
 }
 
 /// The indexes of calls that together violate the model, in ascending order; `None` if the history
@@ -68,15 +81,20 @@ pub fn find_violation(model: ConsistencyModel, calls: &[RegisterCall]) -> Option
         ConsistencyModel::Sequential => {
             graph.shortest_cycle(&|a, b| graph.precedes_in_session(a, b))
         }
-        ConsistencyModel::Causal
-        | ConsistencyModel::ReadYourWrites
-        | ConsistencyModel::MonotonicReads
-        | ConsistencyModel::MonotonicWrites => graph.find_stale_read(model),
+        ConsistencyModel::Causal => graph.find_causal_cycle(),
+        ConsistencyModel::ReadYourWrites => graph.find_inversion(WRITE, READ),
+        ConsistencyModel::MonotonicReads => graph.find_inversion(READ, READ),
+        ConsistencyModel::MonotonicWrites => graph.find_inversion(WRITE, WRITE),
+        ConsistencyModel::WritesFollowReads => graph.find_inversion(READ, WRITE),
     }?;
     proof.sort();
     proof.dedup();
     Some(proof)
 }
+
+/// The values of [`RegisterCall::is_write`].
+const WRITE: bool = true;
+const READ: bool = false;
 
 struct RegisterCallGraph<'c> {
     calls: &'c [RegisterCall],
@@ -95,9 +113,15 @@ impl RegisterCallGraph<'_> {
         self.calls[a].client == self.calls[b].client && self.precedes_in_real_time(a, b)
     }
 
-    /// Returns the calls of a shortest cycle among the groups. A group is a write together with the
-    /// reads of its value. In a valid order each write is directly followed by its reads, so a
-    /// valid order of the calls also orders the groups. A cycle proves that no such order exists.
+    /// Whether `b` is a later call of the same client, or reads the value that `a` wrote.
+    fn directly_causes(&self, a: usize, b: usize) -> bool {
+        self.precedes_in_session(a, b) || (a != b && self.sources[b] == Some(a))
+    }
+
+    /// Returns a shortest cycle among the groups, as two calls for each edge. A group is a write
+    /// together with the reads of its value. In a valid order each write is directly followed by
+    /// its reads, so a valid order of the calls also orders the groups. A cycle proves that no such
+    /// order exists.
     fn shortest_cycle(&self, precedes: &dyn Fn(usize, usize) -> bool) -> Option<Vec<usize>> {
         // For each pair of groups, two calls that order them.
         let mut edges: BTreeMap<usize, BTreeMap<usize, [usize; 2]>> = BTreeMap::new();
@@ -125,66 +149,59 @@ impl RegisterCallGraph<'_> {
         edges.keys().filter_map(|start| cycle_through(*start, &edges)).min_by_key(Vec::len)
     }
 
-    /// Finds a stale read: one that returns an overwritten value, although the model requires it to
-    /// see the newer write.
-    fn find_stale_read(&self, model: ConsistencyModel) -> Option<Vec<usize>> {
-        let (past, all) = (self.causal_past(), 0..self.calls.len());
-        let is_older = |old: Option<usize>, new: usize| {
-            old.is_none_or(|old| old != new && past[new].contains(old))
+    /// Finds two calls of one client, of the given kinds, whose values are ordered against the
+    /// order of the calls. The proof includes the writes of both values.
+    fn find_inversion(&self, first_writes: bool, second_writes: bool) -> Option<Vec<usize>> {
+        let of_kind =
+            |is_write| (0..self.calls.len()).filter(move |at| self.calls[*at].is_write == is_write);
+        let took_effect = |b: &usize| {
+            self.calls[*b].returned.is_some()
+                || of_kind(READ).any(|it| self.sources[it] == Some(*b))
         };
-        for read in all.clone().filter(|at| !self.calls[*at].is_write) {
-            let source = self.sources[read];
-            if model == ConsistencyModel::Causal && past[read].contains(read) {
-                return Some([read].into_iter().chain(source).collect());
-            }
-            for other in all.clone() {
-                let (is_write, Some(newer)) = (self.calls[other].is_write, self.sources[other])
-                else {
-                    continue;
-                };
-                let must_know = match model {
-                    ConsistencyModel::ReadYourWrites => {
-                        is_write && self.precedes_in_session(other, read)
-                    }
-                    ConsistencyModel::MonotonicReads => {
-                        !is_write && self.precedes_in_session(other, read)
-                    }
-                    ConsistencyModel::MonotonicWrites => {
-                        let is_same_writer =
-                            source.is_some_and(|old| self.precedes_in_session(old, newer));
-                        !is_write && self.precedes_in_session(other, read) && is_same_writer
-                    }
-                    ConsistencyModel::Linearizable
-                    | ConsistencyModel::Sequential
-                    | ConsistencyModel::Causal => {
-                        past[read].contains(other)
-                            && (is_write || self.precedes_in_session(other, read))
-                    }
-                };
-                if must_know && is_older(source, newer) {
-                    // Include in the proof the read through which the client learned of the newer
-                    // write.
-                    let is_link =
-                        |at: &usize| self.sources[*at] == Some(newer) && past[read].contains(*at);
-                    let link = all.clone().rfind(is_link);
-                    return Some(
-                        [read, other, newer].into_iter().chain(source).chain(link).collect(),
-                    );
-                }
-            }
-        }
-        None
+        of_kind(second_writes).filter(took_effect).find_map(|b| {
+            let is_inverted = |a: &usize| {
+                // A write cannot be ordered after itself, so a read must not return a later write.
+                let is_too_early = self.calls[b].timestamp < self.calls[*a].timestamp
+                    || self.sources[*a] == Some(b);
+                is_too_early && self.precedes_in_session(*a, b)
+            };
+            let a = of_kind(first_writes).rfind(is_inverted)?;
+            Some([a, b].into_iter().chain(self.sources[a]).chain(self.sources[b]).collect())
+        })
     }
 
-    /// The causal past of each call: all calls that precede it, directly or indirectly. A call
-    /// directly precedes the later calls of the same client, and a write directly precedes the
-    /// reads of its value.
+    /// Finds a client for which no causal order of its reads and all writes is valid. The proof
+    /// includes the calls through which one call of the cycle has caused the next.
+    fn find_causal_cycle(&self) -> Option<Vec<usize>> {
+        let past = self.causal_past();
+        let clients: BTreeSet<usize> = self.calls.iter().map(|call| call.client).collect();
+        let cycles = clients.into_iter().filter_map(|client| {
+            let is_seen = |at: usize| self.calls[at].is_write || self.calls[at].client == client;
+            self.shortest_cycle(&|a, b| a != b && is_seen(a) && is_seen(b) && past[b].contains(a))
+        });
+        let cycle = cycles.min_by_key(Vec::len)?;
+        Some(cycle.chunks(2).flat_map(|edge| self.causal_chain(edge[0], edge[1])).collect())
+    }
+
+    /// A shortest chain of calls from `first` to `last`, in which each directly causes the next.
+    fn causal_chain(&self, first: usize, last: usize) -> Vec<usize> {
+        let (mut causes, mut queue) = (BTreeMap::new(), VecDeque::from([first]));
+        while let Some(a) = queue.pop_front() {
+            for b in (0..self.calls.len()).filter(|b| *b != first && self.directly_causes(a, *b)) {
+                causes.entry(b).or_insert_with(|| {
+                    queue.push_back(b);
+                    a
+                });
+            }
+        }
+        std::iter::successors(Some(last), |call| causes.get(call).copied()).collect()
+    }
+
+    /// The causal past of each call: all calls that cause it, directly or indirectly.
     fn causal_past(&self) -> Vec<CallSet> {
         let all = 0..self.calls.len();
         let direct = |b: usize| {
-            let is_before = |a: &usize| {
-                self.precedes_in_session(*a, b) || (*a != b && self.sources[b] == Some(*a))
-            };
+            let is_before = |a: &usize| self.directly_causes(*a, b);
             let mut call_set = CallSet(vec![0; self.calls.len().div_ceil(64)]);
             all.clone().filter(is_before).for_each(|a| call_set.0[a / 64] |= 1 << (a % 64));
             call_set

@@ -210,7 +210,8 @@ impl World {
         match output {
             Output::Dial { link, host: server_state } => {
                 let member = server_state.name.trim_start_matches("member").parse().unwrap_or(0);
-                self.start_app_dial(app, link, self.apps[app].pinned_member.unwrap_or(member));
+                let wanted = self.apps[app].wanted_member.filter(|(_, until)| self.now <= *until);
+                self.start_app_dial(app, link, wanted.map_or(member, |(member, _)| member));
             }
             Output::Hangup { link } => {
                 if let Some(connection) =
@@ -235,6 +236,7 @@ impl World {
                 })?;
             }
             Output::State(state) => {
+                self.apps[app].wanted_member.take_if(|_| state == client_core::State::Connected);
                 self.hash_and_trace("state", app as u64, state as u64, &[]);
                 let id = self.apps[app].session_id();
                 self.trace_detail(|| format!("client {app}: session {id:#x} is {state:?}"));

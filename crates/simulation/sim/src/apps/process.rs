@@ -30,8 +30,9 @@ pub(crate) struct AppProcess {
     /// How long the process pauses right after sending its next read. The pause makes the response
     /// stale by the time the process resumes.
     pub(crate) pause_after_read: Option<Duration>,
-    /// If set, every connection goes to this member, whichever host the session dials.
-    pub(crate) pinned_member: Option<usize>,
+    /// A member and a time. Until the session is connected or the time has passed, every connection
+    /// goes to this member, whichever host the session dials.
+    pub(crate) wanted_member: Option<(usize, Time)>,
 }
 
 /// A connection that a process is establishing or using.

@@ -2,13 +2,14 @@
 
 use crate::client::ConnectionPhase;
 use crate::events::{ClientLinkOwner, World};
-use base::Zxid;
 use client_core::State;
 use jute::{Decode, Reader};
 use sim_kit::Event;
 use sim_kit::view::MemberView;
-use trace::view::{MessageDescription, RoleCategory, RoleDescription, comma_separated};
-use wire::{ErrorCode, OpCode, ReplyHeader, xid};
+use trace::view::{
+    MessageDescription, RoleCategory, RoleDescription, comma_separated, format_zxid,
+};
+use wire::{ConnectRequest, ErrorCode, OpCode, ReplyHeader, xid};
 
 /// One direction of a client's connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -76,7 +77,10 @@ impl World {
                     let about = "Opens a session, or resumes one at this server.";
                     // A client retries many times while its server cannot serve.
                     let is_routine = !self.machines[server].serves();
+                    let seen = ConnectRequest::decode(&mut Reader::new(&frame[4..])).ok();
+                    let seen = comma_separated(seen.map(|it| format_zxid(it.last_zxid_seen)));
                     MessageDescription { is_routine, ..MessageDescription::new("connect", about) }
+                        .with(&[("last zxid", &seen)])
                 }
                 (Direction::ToClient, true) => MessageDescription::new(
                     "session",
@@ -173,7 +177,7 @@ fn reply_view(frame: &[u8]) -> MessageDescription {
         _ => {
             let error = ErrorCode::from_number(header.err).filter(|_| header.err != 0);
             let result = error.map_or_else(|| "ok".to_owned(), |error| format!("{error:?}"));
-            view.with(&[("result", &result), ("zxid", &Zxid(header.zxid))])
+            view.with(&[("result", &result), ("zxid", &format_zxid(header.zxid))])
         }
     }
 }

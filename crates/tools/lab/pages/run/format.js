@@ -1,6 +1,6 @@
 // The words and symbols for times, roles, messages and requests, shared by all views.
 
-/** @import { RecordedProcess, RecordedMessage, ClientOperation, Recording, DisplayedRole } from "../types.js" */
+/** @import { RecordedMemberState, RecordedProcess, RecordedMessage, ClientOperation, Recording, DisplayedRole } from "../types.js" */
 
 /**
  * Each tone has a symbol, so that no view depends on colour alone.
@@ -68,12 +68,50 @@ export const outcomeAt = ({ returned, outcome }, time) =>
 /**
  * @param {ClientOperation} operation
  * @param {number} time
+ * @param {string} [detail] Follows the result.
  */
-export function describeOperation(operation, time) {
-  const isPending = outcomeAt(operation, time) === "pending";
-  return `${operation.request} ${isPending ? "…" : describeResult(operation)}`;
+export function describeOperation(operation, time, detail) {
+  if (outcomeAt(operation, time) === "pending") return `${operation.request} … waits`;
+  return `${operation.request} ${describeResult(operation)}${detail ? ` (${detail})` : ""}`;
 }
 
 /** @param {ClientOperation} operation */
 export const describeResult = ({ outcome, result }) =>
-  `${{ succeeded: "→", failed: "✕", unknown: "?" }[outcome]} ${result}`;
+  `${{ succeeded: "→", failed: "✕", unknown: "→ unknown:" }[outcome]} ${result}`;
+
+/**
+ * The commands whose text does not explain itself. `$1` is the first argument.
+ * @type {Record<string, string | undefined>}
+ */
+const COMMAND_TEXTS = {
+  partition: "cut off $1",
+  cut: "block $1→$2",
+  hold: "delay $1→$2",
+  break: "break link $1–$2",
+  heal: "heal network",
+  crash: "crash",
+  restart: "restart",
+  pause: "pause $2 ms",
+  clock: "clock +$2 ms",
+  timer: "timer fires",
+  commit: "the application asks to commit",
+  refuse: "rolls back",
+  sicken: "falls sick",
+  connect: "move to $2",
+};
+
+/**
+ * A command as a label on the lane of the member that it concerns.
+ * @param {string} text
+ */
+export function describeCommand(text) {
+  const words = text.split(" ");
+  return COMMAND_TEXTS[words[0]]?.replace(/\$(\d)/g, (_, at) => words[at]) ?? text;
+}
+
+/** @param {RecordedMemberState} state */
+export function describeRole({ role, tone, isPaused, fields }) {
+  if (isPaused) return `‖ paused ${role}`;
+  const hasToken = fields.some(([name, value]) => name === "holds token" && value === "true");
+  return `${SYMBOLS[tone]} ${hasToken && tone === "leading" ? "has the token" : role}`;
+}

@@ -3,7 +3,11 @@
 
 /** @import { Script } from "../types.js" */
 
-/** @typedef {{ lesson: string } | { run: Script }} Source */
+/**
+ * A lesson's link has the hash of its run, to which the cursor's time refers, and says whether the
+ * reader follows the path for beginners.
+ * @typedef {{ lesson: string, check?: string | null, isOnPath?: boolean } | { run: Script }} Source
+ */
 
 const LENGTH_MAX = 60_000;
 const SEED_MAX = 2n ** 64n - 1n;
@@ -24,7 +28,9 @@ export function parseLink(fragment) {
   const query = new URLSearchParams(text);
   const at = query.has("at") ? wholeNumber(query, "at") : null;
   const lesson = query.get("lesson");
-  if (lesson !== null) return { source: { lesson }, at };
+  if (lesson !== null) {
+    return { source: { lesson, check: query.get("check"), isOnPath: query.has("path") }, at };
+  }
 
   const [system, versus, seed] = ["system", "versus", "seed"].map((name) => query.get(name));
   if (!system) throw new Error("The link names neither a lesson nor a system.");
@@ -52,6 +58,8 @@ export function formatLink(source, at) {
   const query = new URLSearchParams();
   if ("lesson" in source) {
     query.set("lesson", source.lesson);
+    if (source.isOnPath) query.set("path", "1");
+    if (source.check && at !== undefined) query.set("check", source.check);
   } else {
     const { version, systems, seed, until, commands, check } = source.run;
     query.set("v", String(version));

@@ -59,7 +59,7 @@ export class Timeline {
     /** The shortest duration that the axes compress. */
     this.idle = IDLE * unit;
 
-    const steps = [this.start, this.end];
+    const steps = [this.start, this.end, ...chapters.map(({ end }) => end)];
     /** @type {number[]} */
     const bends = [];
     for (const track of tracks) collectTimes(track, showsRoutine, steps, bends);
@@ -131,7 +131,7 @@ export class Timeline {
  * @param {number[]} bends
  */
 function collectTimes(track, showsRoutine, steps, bends) {
-  const { messages, notes, operations, blocked } = track.recording;
+  const { messages, notes, operations, blocked, znodes } = track.recording;
   messages.forEach((message, index) => {
     if (!showsRoutine && track.isRoutine(index)) return;
     const { sent, ended } = message;
@@ -142,7 +142,7 @@ function collectTimes(track, showsRoutine, steps, bends) {
     }
   });
   for (const { at } of notes) steps.push(at);
-  for (const [at] of blocked) steps.push(at);
+  for (const [at] of [...blocked, ...znodes]) steps.push(at);
   for (const { invoked, returned } of operations) steps.push(invoked, returned ?? invoked);
   for (const { violation } of track.verdicts()) if (violation) steps.push(violation.at);
   for (const { at, isRoutine } of track.changes.flat())

@@ -30,8 +30,9 @@ export class Track {
   /**
    * @param {Recording} recording
    * @param {Chapter[]} chapters
+   * @param {number} side The recording's index in its playback.
    */
-  constructor(recording, chapters) {
+  constructor(recording, chapters, side) {
     const { messages, members, states } = recording;
     this.recording = recording;
     this.isSwarm = members.length > CLUSTER_MAX;
@@ -41,7 +42,7 @@ export class Track {
     /** The changes of each member's state. */
     this.changes = members.map((member) => changesOf(member, states));
     /** The routine messages that a lesson is about. */
-    this.featured = new Set(chapters.flatMap((chapter) => featuredIn(recording, chapter)));
+    this.featured = new Set(chapters.flatMap((chapter) => featuredIn(recording, chapter, side)));
     /** The number of routine messages before each index. */
     this.routineBefore = new Uint32Array(messages.length + 1);
     /** The latest end in each block. Messages are ordered by start, and some never end. */
@@ -136,7 +137,8 @@ export class Track {
 
   /** All properties that are checked, the consistency models first. */
   verdicts() {
-    return [...this.recording.consistency, ...this.recording.invariants];
+    const { consistency, sessionGuarantees, invariants } = this.recording;
+    return [...consistency, ...sessionGuarantees, ...invariants];
   }
 
   /**
@@ -157,16 +159,18 @@ export class Track {
       requests += 1;
       waited += returned - invoked;
     }
-    const outage = outages?.reduce(
-      (sum, [from, to]) => sum + Math.max(0, Math.min(to, end) - Math.max(from, start)),
-      0,
-    );
+    const total = (/** @type {[number, number][]} */ periods) =>
+      periods.reduce(
+        (sum, [from, to]) => sum + Math.max(0, Math.min(to, end) - Math.max(from, start)),
+        0,
+      );
     return {
       messages: last - first - routine,
       routine,
       syncs: syncsAfter - syncsBefore,
       roundTrips: requests > 0 && roundTrip > 0 ? waited / requests / roundTrip : undefined,
-      outage,
+      outage: outages ? total(outages) : undefined,
+      memberOutages: this.recording.members.map((member) => total(member.outages)),
     };
   }
 }
@@ -180,24 +184,25 @@ export const violationAt = ({ violation }, time) =>
   violation && violation.at <= time ? violation : null;
 
 /**
- * The routine messages of a chapter whose caption names their kind, such as Totem's token, unless
- * there are too many to follow.
+ * The messages that a chapter points at, and all others of their kinds, such as Totem's tokens,
+ * unless there are too many to follow.
  * @param {Recording} recording
  * @param {Chapter} chapter
+ * @param {number} side
  */
-function featuredIn(recording, { start, end, caption }) {
+function featuredIn(recording, { start, end, highlights }, side) {
   const { messages } = recording;
-  const words = new Set(caption.toLowerCase().split(/\W+/));
+  const named = highlights
+    .filter((each) => each.side === side && each.key.startsWith("message "))
+    .map(({ key }) => Number(key.split(" ")[1]));
+  const kinds = named.map((index) => kindOf(recording, messages[index]));
   const [first, last] = [start - 1, end].map((time) =>
     countUntil(messages, time, ({ sent }) => sent),
   );
   const found = Array.from({ length: Math.max(0, last - first) }, (_, at) => first + at).filter(
-    (index) => {
-      const { name, isRoutine } = kindOf(recording, messages[index]);
-      return isRoutine && words.has(name.toLowerCase());
-    },
+    (index) => kinds.includes(kindOf(recording, messages[index])),
   );
-  return found.length <= FEATURED_MAX ? found : [];
+  return found.length <= FEATURED_MAX ? [...named, ...found] : named;
 }
 
 /**

@@ -1,12 +1,15 @@
 // The messages in the space-time diagram, as arrows from the sender's lane to the receiver's.
 
+/** @import { Scene } from "./scene.js" */
 /** @import { Sheet } from "./sheet.js" */
 import { classes, h } from "../kit/view.js";
 import { describeMessage, kindOf } from "../run/format.js";
-import { arrowhead, cross, selectedIndex, textWidth } from "./scene.js";
+import { arrowhead, cross, highlight, selectedIndex, textWidth } from "./scene.js";
 
 /** More arrows than this would be a solid area, and slow to draw. */
 const ARROWS_MAX = 400;
+/** Messages on one link travel together if they are sent within about this many microseconds. */
+const TOGETHER = 500;
 
 /**
  * @param {Sheet} sheet
@@ -24,25 +27,38 @@ export function drawMessages(sheet) {
     return !isHidden && yOf(from) !== yOf(to);
   });
   const named = new Set();
-  return shown.slice(-ARROWS_MAX).map((index) => {
+  // Messages that travel together look like one arrow, and get one label.
+  const tripOf = (/** @type {number} */ index) => {
+    const { from, to, sent } = recording.messages[index];
+    return `${from} ${to} ${Math.round(sent / TOGETHER)}`;
+  };
+  /** @type {Map<string, number[]>} */
+  const trips = new Map();
+  for (const index of shown) trips.set(tripOf(index), [...(trips.get(tripOf(index)) ?? []), index]);
+  return shown.slice(sheet.isWhole ? 0 : -ARROWS_MAX).map((index) => {
     const message = recording.messages[index];
     const [x1, y1] = [xOf(message.sent), yOf(message.from)];
+    const gap = Math.sign(yOf(message.to) - y1) * (lanes[1].y - lanes[0].y);
     const isCutShort = message.isLost || message.ended === null;
-    const x2 = xOf(track.shownUntil(message));
-    const y2 = y1 + (yOf(message.to) - y1) * (isCutShort ? 0.55 : 1);
-    const gap = Math.sign(y2 - y1) * (lanes[1].y - lanes[0].y);
-    const { d, angle } = route({ x1, y1, x2, y2, isEndless: message.ended === null }, gap);
-    const { name } = kindOf(recording, message);
+    // A message that does not arrive ends just short of its receiver.
+    const [x2, y2] = [
+      xOf(track.shownUntil(message)),
+      yOf(message.to) - (isCutShort ? 0.25 * gap : 0),
+    ];
+    const waits = track.isDelayed(message) || message.ended === null;
+    const { d, angle } = route({ x1, y1, x2, y2, waits, isEndless: message.ended === null }, gap);
+    const { text, key } = describeTrip(scene, trips.get(tripOf(index)) ?? []);
     // A broadcast and the responses to it each get one label.
-    const group = `${name} ${Math.round((message.sent - timeline.start) / (timeline.idle / 4))}`;
-    if (!named.has(group) && message.sent >= start) {
+    const moment = Math.round((message.sent - timeline.start) / (timeline.idle / 4));
+    const group = `${text} ${moment} ${key ? message.from : ""}`;
+    if (!named.has(group) && message.sent >= start && (key || !track.isSwarm)) {
       named.add(group);
       // Between two lanes, a label covers neither.
-      const ys = [0.5, 1.5, 0.25, 0.75]
+      const ys = [0.5, 1.5, 0.25, 0.7]
         .map((share) => y1 + gap * share)
         .filter((y) => (y - y1) / (y2 - y1) < 1);
-      const x = x1 + Math.min(60, ((x2 - x1) * gap) / (y2 - y1) / 2) - textWidth(name, 10.5) / 2;
-      if (!track.isSwarm) sheet.label({ text: name, kind: "name", x, ys });
+      const x = x1 + Math.min(60, ((x2 - x1) * gap) / (y2 - y1) / 2) - textWidth(text, 10.5) / 2;
+      sheet.label({ text, kind: "name", at: message.sent, x, ys, key });
     }
     return h(
       "g",
@@ -51,10 +67,12 @@ export function drawMessages(sheet) {
         class: classes(
           "arrow",
           (track.isRoutine(index) || track.isSwarm) && "routine",
+          (message.ended ?? Infinity) < scene.since && "earlier",
           message.isLost && "lost",
           track.isDelayed(message) && "waiting",
           index === selected && "selected",
         ),
+        ...highlight(scene, `message ${index}`),
         onClick: () => scene.onSelect({ type: "message", index }),
       },
       h("title", null, describeMessage(recording, message)),
@@ -66,13 +84,37 @@ export function drawMessages(sheet) {
 }
 
 /**
+ * The label of messages that travel together, and the key of the first highlighted one.
+ * @param {Scene} scene
+ * @param {number[]} indexes
+ */
+function describeTrip({ track, highlights }, indexes) {
+  const { recording } = track;
+  const marked = indexes.filter((index) => highlights.has(`message ${index}`));
+  const names = (marked.length > 0 ? marked : indexes).map((index) => {
+    const { name } = kindOf(recording, recording.messages[index]);
+    return [name, highlights.get(`message ${index}`)?.detail].filter(Boolean).join(", ");
+  });
+  const distinct = [...new Set(names)];
+  const first = recording.messages[indexes[0]];
+  // The arrow of a delayed message may leave the window before it shows its receiver.
+  const suffix = track.isDelayed(first) ? ` to ${recording.members[first.to].id}` : "";
+  const more =
+    distinct.length > 2 ? "…" : names.length > distinct.length ? ` ×${names.length}` : "";
+  const text = `${distinct.slice(0, 2).join(" + ")}${more}${suffix}`;
+  return { text, key: marked.length > 0 ? `message ${marked[0]}` : undefined };
+}
+
+/**
  * The path of an arrow, and its direction at the tip. A straight arrow of great length would hide
  * its sender's lane, so it leaves the lane at once, and waits beside it.
- * @param {{ x1: number, y1: number, x2: number, y2: number, isEndless: boolean }} ends
+ * @param {{ x1: number, y1: number, x2: number, y2: number, waits: boolean,
+ *   isEndless: boolean }} ends
  * @param {number} gap The distance to the next lane in the arrow's direction.
  */
-function route({ x1, y1, x2, y2, isEndless }, gap) {
-  if (x2 - x1 < 240) return { d: `M${x1} ${y1}L${x2} ${y2}`, angle: Math.atan2(y2 - y1, x2 - x1) };
+function route({ x1, y1, x2, y2, waits, isEndless }, gap) {
+  if (!waits || x2 - x1 < 60)
+    return { d: `M${x1} ${y1}L${x2} ${y2}`, angle: Math.atan2(y2 - y1, x2 - x1) };
   const y = y1 + 0.3 * gap;
   // Browsers compute every dash of a line, even far outside the window.
   const [from, to] = [Math.max(x1, -2000), Math.min(x2, 6000)];

@@ -1,20 +1,19 @@
 // The caption of a lesson's current chapter, with the buttons that lead through the lesson.
 
 /** @import { Player } from "../run/player.js" */
-/** @import { Chapter, LessonSummary } from "../types.js" */
+/** @import { Chapter } from "../types.js" */
 import { classes, h } from "../kit/view.js";
 import { Icon, IconButton } from "../kit/widgets.js";
-import { formatLink } from "../run/link.js";
 
 /**
- * @param {{ chapters: Chapter[], player: Player, next?: LessonSummary,
+ * @param {{ chapters: Chapter[], player: Player, next?: { title: string, link: string },
  *   onTakeOver: () => void }} props
  */
 export function Caption({ chapters, player, next, onTakeOver }) {
   const { chapter, cursor, openChapter } = player;
   const { caption, end } = chapters[chapter];
   const isLast = chapter === chapters.length - 1;
-  const leave = () => location.assign(next ? formatLink({ lesson: next.id }) : "#");
+  const leave = () => location.assign(next?.link ?? "#");
   // One button serves all chapters, so that it keeps the focus from the first to the last.
   const forward = h(
     "button",

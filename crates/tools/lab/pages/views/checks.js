@@ -48,6 +48,10 @@ export function Checks({ scene: { track, cursor }, onSeek, onVerdict }) {
     "div",
     { class: "checks scrolls", tabIndex: 0, role: "group", "aria-label": "Verdicts" },
     group("Consistency of the history", track.recording.consistency),
+    group(
+      "Session guarantees, by the replicas' order of writes",
+      track.recording.sessionGuarantees,
+    ),
     group("Invariants", track.recording.invariants),
     track.verdicts().length === 0 && h("p", { class: "empty" }, "This system has no checks."),
   );

@@ -3,12 +3,23 @@
 
 /** @import { RecordedProcess } from "../types.js" */
 /** @import { Scene } from "./scene.js" */
-import { classes, h, useMemo, useSize } from "../kit/view.js";
-import { SYMBOLS, shorten } from "../run/format.js";
+import { classes, h, useMemo } from "../kit/view.js";
+import { describeRole, shorten } from "../run/format.js";
 import { clamp } from "../run/search.js";
 import { flights } from "./flights.js";
-import { arrowhead, cross, LabelSpace, selectedIndex, textWidth } from "./scene.js";
+import {
+  arrowhead,
+  cross,
+  drawText,
+  highlight,
+  LabelSpace,
+  selectedIndex,
+  shownFields,
+  textWidth,
+  useCanvas,
+} from "./scene.js";
 import { Swarm } from "./swarm.js";
+import { drawRings } from "./token-ring.js";
 
 /**
  * Where a member is drawn, the top of its captions, and how many lines and characters they may
@@ -17,11 +28,11 @@ import { Swarm } from "./swarm.js";
  *   letters: number }} Place
  */
 
-const LINE = 13;
+const LINE = 14;
 
 /** @param {{ scene: Scene }} props */
 export function Cluster({ scene }) {
-  const [ref, size] = useSize();
+  const [ref, size] = useCanvas(scene);
   const drawing = size.width > 0 && h(scene.track.isSwarm ? Swarm : Ring, { scene, size });
   return h("div", { ref, class: "canvas cluster" }, drawing);
 }
@@ -30,16 +41,23 @@ export function Cluster({ scene }) {
 function Ring({ scene, size: { width, height } }) {
   const { track, cursor } = scene;
   const { members } = track.recording;
-  const places = useMemo(() => arrange(members, width, height), [members, width, height]);
+  const wanted = scene.fields && 1 + scene.fields.length;
+  const places = useMemo(
+    () => arrange(members, width, height, wanted),
+    [members, width, height, wanted],
+  );
   const blocked = track.blockedAt(cursor);
   const links = useMemo(() => blockedLinks(blocked ?? [], places), [blocked, places]);
   const space = new LabelSpace();
   const nodes = places.map((place, index) => member(scene, index, place, space, width));
+  const rings = drawRings(scene, places, space);
   return h(
     "svg",
     { class: "drawing", viewBox: `0 0 ${width} ${height}`, role: "group", "aria-label": "Cluster" },
     h("g", null, links),
+    rings.map(({ edges }) => edges),
     flights(scene, places, space),
+    rings.map(({ token }) => token),
     h("g", null, nodes),
   );
 }
@@ -50,9 +68,10 @@ function Ring({ scene, size: { width, height } }) {
  * @param {RecordedProcess[]} members
  * @param {number} width
  * @param {number} height
+ * @param {number | null} wantedLines The number of captions that a lesson needs.
  * @returns {Place[]}
  */
-function arrange(members, width, height) {
+function arrange(members, width, height, wantedLines) {
   const servers = members.filter(({ kind }) => kind === "server");
   const others = members.filter(({ kind }) => kind !== "server");
   const isWide = width > 1.15 * height;
@@ -60,7 +79,7 @@ function arrange(members, width, height) {
   const bottom = !isWide && others.length > 0 ? 66 + clamp((height - 320) / 2, 0, 34) : 0;
   const room = Math.min(width - left, height - bottom);
   const radius = clamp((room * 0.42) / Math.max(6, servers.length), 11, 26);
-  const lines = room > 250 && servers.length <= 7 ? 2 : 1;
+  const lines = wantedLines ?? (room > 250 && servers.length <= 7 ? 2 : 1);
   const margin = radius + 9 + lines * LINE;
 
   const first = servers.length === 2 ? Math.PI : -Math.PI / 2;
@@ -110,25 +129,32 @@ function member(scene, index, place, space, width) {
   const select = () => scene.onSelect({ type: "member", index });
   space.reserve({ x, y, width: 2 * radius, height: 2 * radius });
 
-  const role = state.isPaused ? `‖ paused ${state.role}` : `${SYMBOLS[state.tone]} ${state.role}`;
-  // If a field is too long, its value matters more than its name.
-  const [field] = state.fields.map(
-    ([key, value]) => `${shorten(key, Math.max(5, place.letters - value.length - 1))} ${value}`,
-  );
-  const captions = [role, field].slice(0, place.lines).filter(Boolean);
+  const fields = shownFields(scene, index).map(([name, value]) => ({
+    // If a field is too long, its value matters more than its name.
+    text: scene.fields
+      ? `${name}: ${value}`
+      : shorten(
+          `${shorten(name, Math.max(5, place.letters - value.length - 1))} ${value}`,
+          place.letters,
+        ),
+    key: `field ${index} ${name}`,
+  }));
+  const role = shorten(describeRole(state), place.letters + (isServer || scene.fields ? 4 : 0));
+  const captions = [{ text: role, key: `role ${index}` }, ...fields].slice(0, place.lines);
   const gap = radius + (isServer ? 7 : 2);
   const top = place.isAbove ? -gap - captions.length * LINE : gap;
-  const texts = captions.map((caption, line) => {
-    const text = shorten(caption, place.letters + (line === 0 && isServer ? 4 : 0));
+  const texts = captions.map(({ text, key }, line) => {
     const half = textWidth(text, 11) / 2;
-    const offset = clamp(x, half + 2, width - half - 2) - x;
+    const offset = clamp(x, half + 5, width - half - 5) - x;
     const baseline = top + line * LINE + 10;
     space.reserve({ x: x + offset, y: y + baseline - 4, width: 2 * half, height: LINE });
-    return h(
-      "text",
-      { class: line === 0 ? "role halo" : "detail halo", x: offset, y: baseline },
-      text,
-    );
+    return drawText(text, {
+      x: offset,
+      y: baseline,
+      class: line === 0 ? "role" : "detail",
+      key: highlight(scene, key)["data-highlight"],
+      isCentred: true,
+    });
   });
   const side = { x: -radius, y: -radius, width: 2 * radius, height: 2 * radius, rx: 5 };
   const fontSize = Math.min(radius * (isServer ? 0.85 : 1), (2.8 * radius) / id.length);
@@ -199,4 +225,15 @@ function blockedLinks(blocked, places) {
       !isMutual && arrowhead(x - 7 * Math.cos(angle), y - 7 * Math.sin(angle), angle),
     );
   });
+}
+
+/**
+ * The cluster at the cursor, for a file.
+ * @param {Scene} scene
+ */
+export function wholeCluster(scene) {
+  const size = { width: 640, height: 480, scale: 1 };
+  return scene.track.isSwarm
+    ? h(Swarm, { scene, size, isForFile: true })
+    : h(Ring, { scene, size });
 }

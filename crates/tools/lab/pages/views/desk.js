@@ -9,6 +9,7 @@ import { useEffect, useMemo, useStable, useState } from "../kit/view.js";
 import { formatLink } from "../run/link.js";
 import { usePlayer } from "../run/player.js";
 import { branch, titlesOf } from "../run/script.js";
+import { useTimeWindow } from "../run/time-window.js";
 import { Timeline } from "../run/timeline.js";
 import { Track } from "../run/track.js";
 
@@ -29,7 +30,7 @@ export function useDesk(run, isBusy, onChange) {
   const [chosenTab, setTab] = useState("");
   const [verdict, setVerdict] = useState("");
   const tracks = useMemo(
-    () => playback.recordings.map((each) => new Track(each, chapters)),
+    () => playback.recordings.map((each, side) => new Track(each, chapters, side)),
     [playback],
   );
   const timeline = useMemo(
@@ -40,6 +41,19 @@ export function useDesk(run, isBusy, onChange) {
   const { cursor } = player;
   const { side, selected, select, selectors } = useSelection(run);
   const link = useAddress(run, player, isBusy);
+  // A lesson shows only its own panels, until the reader asks for all.
+  const [expanded, setExpanded] = useState(/** @type {Run["playback"] | null} */ (null));
+  const chapter = expanded === playback ? undefined : chapters[player.chapter];
+  const showAllPanels = (/** @type {boolean} */ isOn) => setExpanded(isOn ? playback : null);
+  const timeWindow = useTimeWindow(timeline, cursor, chapter);
+  const highlights = useMemo(
+    () =>
+      tracks.map((_, side) => {
+        const own = chapter?.highlights.filter((each) => each.side === side) ?? [];
+        return new Map(own.map((each) => [each.key, each]));
+      }),
+    [tracks, chapter],
+  );
 
   const change = useStable((/** @type {Script} */ next, /** @type {Opening} */ opening) => {
     // The Back button returns to this branch at this moment.
@@ -61,6 +75,9 @@ export function useDesk(run, isBusy, onChange) {
     cursor,
     selected: at === side ? selected : null,
     onSelect: selectors[at],
+    highlights: highlights[at],
+    since: chapter?.start ?? 0,
+    fields: chapter?.fields ?? null,
   }));
   const hasControls = tracks[side].recording.controls.length > 0;
   const tabs = hasControls ? [COMMANDS, EVENTS, CHECKS] : [EVENTS, CHECKS];
@@ -69,6 +86,7 @@ export function useDesk(run, isBusy, onChange) {
   return {
     ...{ run, timeline, player, scenes, titles: titlesOf(catalog, playback), hasControls },
     ...{ side, selected, select, tabs, tab, setTab, verdict, setVerdict },
+    ...{ chapter, showAllPanels, timeWindow },
     ...{ setShowsRoutine, playsCommands, setPlaysCommands, link, change, onCommand },
   };
 }

@@ -7,6 +7,7 @@
 import { classes, h } from "../kit/view.js";
 import { describeMessage, kindOf } from "../run/format.js";
 import { cross, selectedIndex, textWidth } from "./scene.js";
+import { TOKEN } from "./token-ring.js";
 
 /** The share of its way after which a delayed message waits. */
 const WAITING_POINT = 0.3;
@@ -25,8 +26,10 @@ export function flights(scene, places, space) {
   for (const index of track.messagesBetween(cursor, cursor)) {
     const message = track.recording.messages[index];
     if (message.from === message.to) continue;
+    // In a lesson, the messages that pile up at a partition would hide the partition.
+    if (scene.fields && track.isDelayed(message)) continue;
     const share = progress(track, message, cursor);
-    const isFaint = track.isRoutine(index) && !scene.timeline.showsRoutine;
+    const isFaint = isHidden(scene, index);
     const key = `${message.from} ${message.to} ${Math.round(share * 20)} ${isFaint}`;
     const marker = markers.get(key) ?? { index, share, count: 0 };
     if (index === selected) marker.index = index;
@@ -84,7 +87,7 @@ function flight(scene, { index, share, count }, places, space) {
   const [start, end, { x, y }] = [first - 8, last + 8, first + share * (last - first)].map(point);
 
   const isSelected = selectedIndex(scene, "message") === index;
-  const isFaint = scene.track.isRoutine(index) && !scene.timeline.showsRoutine && !isSelected;
+  const isFaint = isHidden(scene, index) && !isSelected;
   const isWaiting = share === WAITING_POINT && scene.track.isDelayed(message);
   const isLost = message.isLost && (share > 0.4 || message.ended === message.sent);
   const text = `${kindOf(recording, message).name}${count > 1 ? ` +${count - 1}` : ""}`;
@@ -126,4 +129,14 @@ function flight(scene, { index, share, count }, places, space) {
         }),
     label && h("text", { class: "name halo", x: label.x, y: label.y + 4 }, text),
   );
+}
+
+/**
+ * A heartbeat is only hinted at, but a token is what its ring is about.
+ * @param {Scene} scene
+ * @param {number} index
+ */
+function isHidden({ track, timeline }, index) {
+  const { name } = kindOf(track.recording, track.recording.messages[index]);
+  return track.isRoutine(index) && !timeline.showsRoutine && name !== TOKEN;
 }

@@ -17,7 +17,9 @@ const READING_TIME = 3_000;
 /** @param {{ run: Run, isBusy: boolean }} props */
 export function Home({ run, isBusy }) {
   const { catalog } = run;
-  const { lessons, systems } = catalog;
+  const { lessons, systems, beginnerPath } = catalog;
+  const pathLink = (/** @type {string} */ lesson) => formatLink({ lesson, isOnPath: true });
+  const path = beginnerPath.flatMap((id) => lessons.filter((lesson) => lesson.id === id));
   const topics = [...new Set(lessons.map(({ topic }) => topic))];
   const sandbox = (/** @type {(typeof systems)[number]} */ system) =>
     formatLink({ run: sandboxScript(catalog, system) });
@@ -35,7 +37,11 @@ export function Home({ run, isBusy }) {
     h(
       "div",
       { class: "row" },
-      h("a", { class: "button primary", href: formatLink(run.source) }, "Start the first lesson"),
+      h(
+        "a",
+        { class: "button primary", href: pathLink(beginnerPath[0]) },
+        "Start the first lesson",
+      ),
       h("a", { class: "button", href: sandbox(systems[0]) }, "Open a sandbox"),
     ),
   );
@@ -47,7 +53,13 @@ export function Home({ run, isBusy }) {
       "main",
       { class: "home" },
       h("div", { class: "hero" }, introduction, h(Preview, { run })),
-      h("h2", null, `${lessons.length} lessons`),
+      h("h2", null, "New to the subject? Take these in order"),
+      h(
+        "ol",
+        { class: "path" },
+        path.map((lesson) => h("li", null, card(lesson, pathLink(lesson.id)))),
+      ),
+      h("h2", null, `All ${lessons.length} lessons`),
       h(
         "div",
         { class: "topics" },
@@ -91,7 +103,7 @@ function card({ title, about, isModel }, href) {
  * @param {{ run: Run }} props
  */
 function Preview({ run: { catalog, source, playback, opening } }) {
-  const track = useMemo(() => new Track(playback.recordings[0], playback.chapters), [playback]);
+  const track = useMemo(() => new Track(playback.recordings[0], playback.chapters, 0), [playback]);
   const timeline = useMemo(() => new Timeline(playback, [track], { showsRoutine: false }), [track]);
   const { chapters } = playback;
   const { cursor, chapter, isPlaying, toggle } = usePlayer(timeline, chapters, opening);
@@ -121,7 +133,18 @@ function Preview({ run: { catalog, source, playback, opening } }) {
         onClick: onToggle,
       }),
     ),
-    h(Cluster, { scene: { track, timeline, cursor, selected: null, onSelect } }),
+    h(Cluster, {
+      scene: {
+        track,
+        timeline,
+        cursor,
+        selected: null,
+        onSelect,
+        highlights: new Map(),
+        since: 0,
+        fields: ["x"],
+      },
+    }),
     h("p", null, chapters[chapter].caption),
   );
 }

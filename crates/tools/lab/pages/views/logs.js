@@ -3,10 +3,12 @@
 /** @import { RecordedLogEntry, LogEntryStage } from "../types.js" */
 /** @import { Scene } from "./scene.js" */
 import { h, useLayoutEffect, useRef } from "../kit/view.js";
-import { SYMBOLS } from "../run/format.js";
+import { highlight } from "./scene.js";
+import { MemberButton } from "./state-table.js";
 
 /** A shorter log is complete, and starts in the first column whatever its positions are. */
 const WINDOW_MIN = 6;
+const TERM_COLOURS = 5;
 
 /** @type {Record<LogEntryStage, { symbol: string, about: string }>} */
 const STAGES = {
@@ -17,40 +19,37 @@ const STAGES = {
 };
 
 /** @param {{ scene: Scene }} props */
-export function Logs({ scene: { track, cursor, onSelect } }) {
+export function Logs({ scene }) {
+  const { track, cursor } = scene;
   const rows = track.recording.members
     .map((member, index) => ({ member, index, state: track.stateAt(index, cursor) }))
     .filter(({ member, state }) => member.kind === "server" || state.log.length > 0);
   const offsets = align(rows.map(({ state }) => state.log));
   const columns = Math.max(1, ...rows.map(({ state }, at) => offsets[at] + state.log.length));
 
+  const hasTerms = rows.some(({ state }) => state.log.some(({ term }) => term !== null));
+
   const ref = useRef(/** @type {HTMLDivElement | null} */ (null));
   const newest = rows.map(({ state }) => state.log.at(-1)?.position).join();
-  useLayoutEffect(() => ref.current?.scrollTo({ left: ref.current.scrollWidth }), [newest]);
+  useLayoutEffect(
+    () => ref.current?.scrollTo({ left: ref.current.scrollWidth }),
+    [newest, scene.highlights],
+  );
 
-  const body = rows.map(({ member, index, state }, at) => {
-    const name = h(
-      "button",
-      {
-        type: "button",
-        class: `plain tone-${state.tone}`,
-        title: state.role,
-        onClick: () => onSelect({ type: "member", index }),
-      },
-      h("span", { class: "symbol", "aria-hidden": true }, SYMBOLS[state.tone]),
-      member.name,
-    );
+  const body = rows.map(({ index, state }, at) => {
     const cells = Array.from({ length: columns }, (_, column) => {
       const entry = state.log[column - offsets[at]];
       return h(
         "td",
         null,
         entry
-          ? cell(entry)
+          ? cell(scene, index, entry)
           : column === 0 && state.log.length === 0 && h("span", { class: "hint" }, "empty"),
       );
     });
-    return h("tr", { key: index }, h("th", { scope: "row" }, name), cells);
+    const name = h(MemberButton, { scene, index });
+    const head = h("th", { scope: "row" }, h("span", highlight(scene, `log ${index}`), name));
+    return h("tr", { key: index }, head, cells);
   });
   const legend = Object.entries(STAGES).map(([stage, { symbol, about }]) =>
     h("span", { class: `entry ${stage}`, title: about }, `${symbol} ${stage}`),
@@ -63,18 +62,31 @@ export function Logs({ scene: { track, cursor, onSelect } }) {
       { ref, class: "scrolls" },
       h("table", { "aria-label": "Logs" }, h("tbody", null, body)),
     ),
-    h("div", { class: "stages" }, legend),
+    h(
+      "div",
+      { class: "stages" },
+      hasTerms && h("span", { class: "hint" }, "Colours mark epochs, terms or ballots"),
+      legend,
+    ),
   );
 }
 
-/** @param {RecordedLogEntry} entry */
-function cell({ position, text, stage }) {
+/**
+ * @param {Scene} scene
+ * @param {number} member
+ * @param {RecordedLogEntry} entry
+ */
+function cell(scene, member, { position, text, stage, term, termLabel }) {
+  const place = [position, termLabel].filter(Boolean).join(" · ");
   return h(
     "span",
-    { class: `entry ${stage}`, title: `${position} ${text}: ${stage}` },
-    h("span", { role: "img", "aria-label": stage }, STAGES[stage].symbol),
-    h("small", null, position),
-    h("b", null, text),
+    {
+      class: `entry ${stage} term-${term === null ? "none" : term % TERM_COLOURS}`,
+      title: `${place} ${text}: ${stage}`,
+      ...highlight(scene, `entry ${member} ${position} ${text}`),
+    },
+    h("small", null, place),
+    h("b", null, h("span", { role: "img", "aria-label": stage }, STAGES[stage].symbol), ` ${text}`),
   );
 }
 

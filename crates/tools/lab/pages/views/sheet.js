@@ -1,26 +1,30 @@
 // Draws a part of the space-time diagram: times, lanes in the colours of the roles, messages as
 // arrows, and commands as flags.
 
-/** @import { VNode } from "../vendor/preact.js" */
 /** @import { Change } from "../run/track.js" */
 /** @import { Scene } from "./scene.js" */
 import { classes, h } from "../kit/view.js";
 import {
+  describeCommand,
+  describeOperation,
   describeResult,
+  describeRole,
   formatDuration,
   formatTime,
-  SYMBOLS,
+  outcomeAt,
   shorten,
   shortName,
 } from "../run/format.js";
-import { countUntil } from "../run/search.js";
+import { clamp, countUntil } from "../run/search.js";
 import { drawMessages } from "./arrows.js";
-import { LabelSpace, selectedIndex, textWidth } from "./scene.js";
+import { drawText, LabelSpace, selectedIndex, textWidth } from "./scene.js";
 
 /** The height of the time axis above the lanes. */
 export const TOP = 18;
 /** Labels are placed from this far before the sheet, so that neighbouring sheets mostly agree. */
 const LEAD = 160;
+/** A role that lasts at most this many microseconds only lies between two commands. */
+const COMMAND_GAP = 20;
 
 /**
  * A member's lane. The member is -1 for the lane that all members without their own share.
@@ -28,7 +32,8 @@ const LEAD = 160;
  */
 /**
  * A label starts at `x`, at the first of the heights `ys` that is free; otherwise it is left out.
- * @typedef {{ text: string, kind: string, x: number, ys: number[] }} Label
+ * A label with the `key` of a highlight is never left out. `at` is the time of its event.
+ * @typedef {{ text: string, kind: string, at: number, x: number, ys: number[], key?: string }} Label
  */
 /**
  * @typedef {object} Sheet
@@ -37,6 +42,7 @@ const LEAD = 160;
  * @property {number} start
  * @property {number} end
  * @property {number} height
+ * @property {boolean} isWhole Whether it is for a file, and leaves out no message.
  * @property {(time: number) => number} xOf
  * @property {(label: Label) => void} label
  */
@@ -72,52 +78,92 @@ export function chooseLanes(scene, room, height) {
 
 /**
  * Draws the positions from `left` on, with `left` at x = 0: browsers round large coordinates.
+ * Returns the labels of a chapter separately, since they are drawn above the cursor.
  * @param {Scene} scene
  * @param {Lane[]} lanes
- * @param {number} left
- * @param {number} width
- * @param {number} height
+ * @param {{ zoom: number, left: number, width: number, height: number, isWhole?: boolean }} part
  */
-export function drawSheet(scene, lanes, left, width, height) {
+export function drawSheet(scene, lanes, { zoom, left, width, height, isWhole = false }) {
   const axis = scene.timeline.space;
-  const space = new LabelSpace();
-  /** @type {VNode[]} */
+  /** @type {Label[]} */
   const labels = [];
   /** @type {Sheet} */
   const sheet = {
     scene,
     lanes,
-    start: axis.timeAt(left - LEAD),
-    end: axis.timeAt(left + width + LEAD / 2),
+    start: axis.timeAt((left - LEAD) / zoom),
+    end: axis.timeAt((left + width + LEAD / 2) / zoom),
     height,
-    xOf: (time) => axis.positionOf(time) - left,
-    label({ text, kind, x, ys }) {
-      const length = textWidth(text, 10.5);
-      const y = ys.find((y) =>
-        space.claim({ x: x + length / 2, y, width: length + 4, height: 11 }),
-      );
-      if (y !== undefined)
-        labels.push(h("text", { class: `label halo ${kind}`, x, y: y + 3.5 }, text));
-    },
+    isWhole,
+    xOf: (time) => zoom * axis.positionOf(time) - left,
+    label: (label) => labels.push(label),
   };
   // The order of these calls is the labels' priority.
-  const flags = drawNotes(sheet);
-  labelResults(sheet);
-  const bands = lanes.map((lane) => drawLane(sheet, lane));
+  const flags = [drawNotes(sheet), drawSyncs(sheet)];
+  labelRequests(sheet);
   const arrows = drawMessages(sheet);
-  const layers = [drawTimes(sheet), bands, arrows, flags, labels];
-  return h(
-    "g",
-    null,
-    layers.map((layer) => h("g", null, layer)),
+  const bands = lanes.map((lane) => drawLane(sheet, lane));
+  const space = new LabelSpace();
+  const isMarked = (/** @type {Label} */ { key = "" }) => scene.highlights.has(key);
+  const marked = labels
+    .filter(isMarked)
+    .map((label) => placeHighlight(label, space, width, height));
+  // A chapter's sheet is its window. It labels only the past, and only where the label fits.
+  const isChapter = scene.highlights.size > 0 && !isWhole;
+  const fits = (/** @type {Label} */ { at, x, text }) =>
+    at <= scene.cursor && x >= 0 && x + textWidth(text, 10.5) <= width;
+  const texts = labels
+    .filter((label) => !isMarked(label) && (!isChapter || fits(label)))
+    .map((label) => placeLabel(label, space));
+  const layers = [drawTimes(sheet, isChapter ? 0 : -Infinity), bands, arrows, flags];
+  return {
+    plain: h(
+      "g",
+      null,
+      [...layers, !isChapter && texts].map((layer) => h("g", null, layer)),
+    ),
+    marked: h("g", null, h("g", null, isChapter && texts), marked),
+  };
+}
+
+/**
+ * @param {Label} label
+ * @param {LabelSpace} space
+ */
+function placeLabel({ text, kind, x, ys }, space) {
+  const width = textWidth(text, 10.5) + 4;
+  const y = ys.find((y) => space.claim({ x: x + width / 2, y, width, height: 11 }));
+  return y !== undefined && drawText(text, { x, y: y + 3.5, class: `label ${kind}` });
+}
+
+/**
+ * Moves a highlight's label into the sheet, and then aside until it covers no other.
+ * @param {Label} label
+ * @param {LabelSpace} space
+ * @param {number} right
+ * @param {number} bottom
+ */
+function placeHighlight({ text, kind, x, ys, key }, space, right, bottom) {
+  if (x > right + LEAD) return null;
+  const [width, height] = [textWidth(text, 11) + 12, 15];
+  const boxes = [0, 1, -1, 2, -2, 3, -3].flatMap((lines) =>
+    ys.map((y) => ({
+      x: clamp(x, 5, right - width) + width / 2,
+      y: clamp(y + lines * height, TOP + 6, bottom - 9),
+      width,
+      height,
+    })),
   );
+  const box = boxes.find((each) => space.claim(each)) ?? boxes[0];
+  return drawText(text, { x: box.x - width / 2, y: box.y + 3.5, class: `label ${kind}`, key });
 }
 
 /**
  * Shades each idle stretch and says how long it is, and labels other events with their time.
  * @param {Sheet} sheet
+ * @param {number} left No label starts before this.
  */
-function drawTimes({ scene: { timeline }, start, end, height, xOf }) {
+function drawTimes({ scene: { timeline }, start, end, height, xOf }, left) {
   const { times } = timeline.space;
   const first = Math.max(0, countUntil(times, start, Number) - 1);
   const last = Math.min(times.length - 1, countUntil(times, end, Number));
@@ -127,9 +173,10 @@ function drawTimes({ scene: { timeline }, start, end, height, xOf }) {
     const duration = times[index + 1] - times[index];
     if (duration <= timeline.idle) continue;
     const [x, width] = [xOf(times[index]), xOf(times[index + 1]) - xOf(times[index])];
-    space.reserve({ x: x + width / 2, y: 0, width: width - 8, height: 1 });
+    parts.push(h("rect", { class: "idle", x: x + width / 10, width: width * 0.8, height }));
+    if (x + width / 2 - 23 < left) continue;
+    if (!space.claim({ x: x + width / 2, y: 0, width: 46, height: 1 })) continue;
     parts.push(
-      h("rect", { class: "idle", x: x + 5, width: width - 10, height }),
       h("text", { class: "tick gap", x: x + width / 2, y: 12 }, `+${formatDuration(duration)}`),
     );
   }
@@ -138,7 +185,7 @@ function drawTimes({ scene: { timeline }, start, end, height, xOf }) {
   for (let index = first; index <= last; index++) {
     if (Math.floor(positions[index] / 110) === Math.floor(positions[index - 1] / 110)) continue;
     const x = xOf(times[index]);
-    if (!space.claim({ x: x + 28, y: 0, width: 56, height: 1 })) continue;
+    if (x < left || !space.claim({ x: x + 28, y: 0, width: 56, height: 1 })) continue;
     parts.push(
       h("line", { class: "grid", x1: x, x2: x, y1: 3, y2: height }),
       h("text", { class: "tick", x: x + 3, y: 12 }, formatTime(times[index])),
@@ -159,11 +206,16 @@ function drawLane(sheet, { member, y, phases }) {
   const { kind } = track.recording.members[member];
   const [first, last] = [start, end].map((time) => countUntil(phases, time, ({ at }) => at));
   const shown = phases.slice(Math.max(0, first - 1), last);
-  return shown.map(({ at, state: { role, tone, isPaused } }, index) => {
-    const [x1, x2] = [xOf(Math.max(start, at)), xOf(shown[index + 1]?.at ?? end)];
-    if (kind === "server" && (at >= start || start === scene.timeline.start) && x2 - x1 > 12) {
-      const text = isPaused ? "‖ paused" : `${SYMBOLS[tone]} ${role}`;
-      sheet.label({ text, kind: `phase tone-${tone}`, x: x1 + 3, ys: [y - 9] });
+  return shown.map(({ at, state }, index) => {
+    const { role, tone, isPaused } = state;
+    const until = shown[index + 1]?.at ?? end;
+    const [x1, x2] = [xOf(Math.max(start, at)), xOf(until)];
+    // A chapter repeats the role at the left edge of its window.
+    const x = scene.highlights.size > 0 ? Math.max(x1, 0) : x1;
+    const isNamed = at >= start || start === scene.timeline.start || scene.highlights.size > 0;
+    if (kind === "server" && isNamed && x2 - x > 12 && until - at > COMMAND_GAP) {
+      const text = describeRole(state);
+      sheet.label({ text, kind: `phase tone-${tone}`, at, x: x + 3, ys: [y - 9, y + 10] });
     }
     const name = classes("band", kind, `tone-${tone}`, isPaused && "paused");
     return h("line", { class: name, x1, x2, y1: y, y2: y }, h("title", null, role));
@@ -175,17 +227,23 @@ function drawLane(sheet, { member, y, phases }) {
  */
 function drawNotes(sheet) {
   const { scene, lanes, start, end, height, xOf } = sheet;
-  const { notes } = scene.track.recording;
+  const { notes, operations } = scene.track.recording;
   const [first, last] = [start - 1, end].map((time) => countUntil(notes, time, ({ at }) => at));
   const flags = [];
   for (let index = first; index < last; index++) {
     const { at, member, kind, text } = notes[index];
     const lane = lanes.find((each) => each.member === member);
-    if (kind === "report" && !lane) continue;
+    const key = `note ${index}`;
+    const isMarked = scene.highlights.has(key);
+    // A lesson shows only the reports that it points at.
+    if (kind === "report" && (!lane || (scene.fields && !isMarked))) continue;
     const [x, y] = [xOf(at), lane?.y ?? TOP + 5];
-    if (kind !== "report") {
-      const ys = lane ? [y + 10, y - 9] : [y, y + 11];
-      sheet.label({ text: shorten(text, 30), kind: `flag ${kind}`, x: x + 7, ys });
+    if (kind !== "report" || isMarked) {
+      const ys = lane ? [y + 11, y - 10, y + 22] : [y, y + 11];
+      const request = operations.find((each) => each.invoked === at && each.client === member);
+      const words = kind === "command" ? (request?.request ?? describeCommand(text)) : text;
+      const label = shorten(words, isMarked ? 60 : 36);
+      sheet.label({ text: label, kind: `flag ${kind}`, at, x: x + 7, ys, key });
     }
     flags.push(
       h(
@@ -203,22 +261,38 @@ function drawNotes(sheet) {
 }
 
 /**
- * Writes each result on its client's lane. The text ends at the result's time, so that all of it is
- * in the past when the cursor rests there.
+ * Marks the disk syncs that the chapter points at.
  * @param {Sheet} sheet
  */
-function labelResults({ scene, lanes, start, end, xOf, label }) {
-  for (const operation of scene.track.recording.operations) {
-    const { client, returned, outcome } = operation;
-    if (returned === null || returned < start || returned > Math.min(end, scene.cursor)) continue;
+function drawSyncs({ scene, lanes, start, xOf, label }) {
+  return [...scene.highlights.keys()].map((key) => {
+    const [at, member] = scene.track.recording.syncs[Number(key.split("sync ")[1])] ?? [-1, -1];
+    const y = lanes.find((lane) => lane.member === member)?.y;
+    if (at < start || y === undefined) return null;
+    label({ text: "disk sync", kind: "flag", at, x: xOf(at) - 28, ys: [y + 14, y - 14], key });
+    return h("rect", { class: "sync", x: xOf(at) - 4, y: y - 4, width: 8, height: 8 });
+  });
+}
+
+/**
+ * Writes each result on its client's lane. The text ends at the result's time, so that all of it is
+ * in the past when the cursor rests there. A highlighted request is named in full.
+ * @param {Sheet} sheet
+ */
+function labelRequests({ scene: { track, cursor, highlights }, lanes, start, end, xOf, label }) {
+  track.recording.operations.forEach((operation, index) => {
+    const { client, invoked, returned } = operation;
+    const key = `operation ${index}`;
+    const mark = highlights.get(key);
+    const outcome = outcomeAt(operation, cursor);
+    const at = outcome === "pending" ? invoked : Number(returned);
     const y = lanes.find(({ member }) => member === client)?.y;
-    if (y === undefined) continue;
-    const text = shorten(describeResult(operation), 24);
-    label({
-      text,
-      kind: `result ${outcome}`,
-      x: xOf(returned) - textWidth(text, 11),
-      ys: [y + 9, y - 9],
-    });
-  }
+    if (y === undefined || at < start || at > Math.min(end, cursor)) return;
+    if (outcome === "pending" && !mark) return;
+    const text = mark
+      ? describeOperation(operation, cursor, mark.detail)
+      : shorten(describeResult(operation), 30);
+    const x = xOf(at) - (outcome === "pending" ? -8 : textWidth(text, 11));
+    label({ text, kind: `result ${outcome}`, at, x, ys: [y + 11, y - 10], key });
+  });
 }

@@ -81,8 +81,9 @@ export function Keyboard({ desk }) {
  * Pauses, and moves the focus to the commands once they are shown.
  * @param {Desk} desk
  */
-export function takeOver({ player, setTab }) {
+export function takeOver({ player, setTab, showAllPanels }) {
   player.seek(player.cursor);
+  showAllPanels(true);
   setTab(COMMANDS);
   requestAnimationFrame(() =>
     document.querySelector(".commands")?.querySelector("button")?.focus(),

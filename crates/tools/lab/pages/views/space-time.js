@@ -1,54 +1,67 @@
 // The space-time diagram: one lane for each member, with time from left to right. It scrolls over
-// the whole run but draws only the part near the visible window, and follows the cursor.
+// the whole run but draws only the part near the visible window.
 
+/** @import { TimeWindow } from "../run/time-window.js" */
 /** @import { Scene } from "./scene.js" */
-import { h, useLayoutEffect, useMemo, useSize, useState } from "../kit/view.js";
-import { clamp } from "../run/search.js";
-import { selectedIndex, textWidth } from "./scene.js";
+/** @import { Lane } from "./sheet.js" */
+import { h, useLayoutEffect, useMemo } from "../kit/view.js";
+import { describeRole } from "../run/format.js";
+import { PADDING } from "../run/time-window.js";
+import { drawText, selectedIndex, shownFields, unreachableFrom, useCanvas } from "./scene.js";
 import { chooseLanes, drawSheet, TOP } from "./sheet.js";
 
 /** The sheet is drawn again only after the window has moved by this many units. */
 const STRIDE = 240;
-/** The space before the first and after the last event. */
-const PADDING = 24;
 const LANE_MIN = 13;
 const SWARM_LANES = 8;
+/** The widths of the names, and of roles without and with fields. Both sides need the same. */
+const [GUTTER, ROLES, STATUS] = [84, 112, 156];
+const LINE = 14;
+const EXPORTED_LANE = 44;
 
-/** @param {{ scene: Scene }} props */
-export function SpaceTime({ scene }) {
-  const { track, timeline, cursor, selected } = scene;
-  const [ref, { width, height, scale }] = useSize();
-  const [scrolled, setScrolled] = useState(0);
+/**
+ * @param {{ scene: Scene, timeWindow: TimeWindow, hasStatus: boolean }} props With `hasStatus`,
+ *   each lane ends with its member's state at the cursor.
+ */
+export function SpaceTime({ scene, timeWindow, hasStatus }) {
+  const { track, timeline, cursor, selected, highlights } = scene;
+  const { zoom, left, length } = timeWindow;
+  const [ref, { width, height, scale }] = useCanvas(scene);
   const focus = selectedIndex(scene, "member");
   const room = Math.min(
     track.isSwarm ? SWARM_LANES : Infinity,
     Math.floor((height - TOP) / LANE_MIN),
   );
   const lanes = useMemo(() => chooseLanes(scene, room, height), [timeline, height, focus]);
-  const gutter = 16 + Math.max(...lanes.map(({ label }) => textWidth(label, 11)));
-  const visible = width - gutter;
-  const here = timeline.space.positionOf(cursor) + PADDING;
-
+  const right = width - (hasStatus ? (scene.fields?.length ? STATUS : ROLES) : 0);
+  const visible = right - GUTTER;
   useLayoutEffect(() => {
-    const element = ref.current;
-    if (!element || width === 0) return;
-    const left = element.scrollLeft / scale;
-    // After a jump the window shows mostly the past; after a step it moves only as far as it must.
-    const isJump = here < left || here > left + visible;
-    const wanted = clamp(left, here - 0.82 * visible, here - (isJump ? 0.82 : 0.25) * visible);
-    element.scrollLeft = wanted * scale;
-    setScrolled(element.scrollLeft / scale);
-  }, [here, timeline, visible]);
+    if (width > 0) timeWindow.setWidth(Math.round(visible));
+  }, [visible]);
+  const isAt = (/** @type {HTMLElement} */ element) =>
+    Math.abs(element.scrollLeft - left * scale) < 1.5;
+  useLayoutEffect(() => {
+    if (ref.current && !isAt(ref.current)) ref.current.scrollLeft = left * scale;
+  }, [left, length, scale, width]);
 
-  const origin = Math.floor(scrolled / STRIDE) * STRIDE;
+  // A chapter's labels must stay inside its window, so its sheet is no larger than that.
+  const stride = highlights.size > 0 ? 0 : STRIDE;
+  const origin = stride > 0 ? Math.floor(left / stride) * stride : left;
   const results = track.recording.operations.filter(
     ({ returned }) => returned !== null && returned <= cursor,
   ).length;
+  const progress = stride > 0 ? results : timeline.stepBefore(cursor + 1);
   const sheet = useMemo(
-    () => width > 0 && drawSheet(scene, lanes, origin - PADDING, visible + STRIDE, height),
-    [timeline, lanes, origin, visible, results, selected?.type, selected?.index],
+    () =>
+      width > 0
+        ? drawSheet(scene, lanes, { zoom, left: origin - PADDING, width: visible + stride, height })
+        : null,
+    [timeline, lanes, zoom, origin, visible, progress, highlights, selected?.type, selected?.index],
   );
-  const x = Math.max(gutter - 2, gutter + here - scrolled);
+  const x = Math.max(
+    GUTTER - 2,
+    GUTTER + PADDING + zoom * timeline.space.positionOf(cursor) - left,
+  );
   const drawing = h(
     "svg",
     {
@@ -60,14 +73,16 @@ export function SpaceTime({ scene }) {
       role: "img",
       "aria-label": "Space-time diagram. The event list has the same content as text.",
     },
-    h("g", { transform: `translate(${gutter + origin - scrolled} 0)` }, sheet),
+    h("g", { transform: `translate(${GUTTER + origin - left} 0)` }, sheet?.plain),
     cursor < timeline.end &&
-      h("rect", { class: "future", x, y: TOP, width: Math.max(0, width - x), height }),
+      h("rect", { class: "future", x, y: 0, width: Math.max(0, width - x), height }),
     h("line", { class: "cursor", x1: x, x2: x, y1: TOP - 2, y2: height }),
-    h("rect", { class: "gutter", width: gutter, height }),
-    laneNames(scene, lanes, gutter),
+    sheet && h("g", { transform: `translate(${GUTTER + origin - left} 0)` }, sheet.marked),
+    h("rect", { class: "gutter", width: GUTTER, height }),
+    laneNames(scene, lanes),
+    hasStatus && h("rect", { class: "gutter", x: right, width: STATUS, height }),
+    hasStatus && lanes.map((lane) => laneStatus(scene, lane, right + 8)),
   );
-  const total = Math.max(width, gutter + timeline.space.length + PADDING + 0.18 * visible);
   return h(
     "div",
     {
@@ -76,33 +91,91 @@ export function SpaceTime({ scene }) {
       tabIndex: 0,
       role: "group",
       "aria-label": `Space-time diagram of ${track.recording.title}`,
-      onScroll: (event) => setScrolled(event.currentTarget.scrollLeft / scale),
+      onScroll: ({ currentTarget }) => {
+        if (!isAt(currentTarget)) timeWindow.scrollTo(currentTarget.scrollLeft / scale);
+      },
       // Most mice have only a vertical wheel.
       onWheel: (event) => {
-        if (!event.ctrlKey) event.currentTarget.scrollLeft += event.deltaY;
+        if (event.ctrlKey) {
+          event.preventDefault();
+          timeWindow.zoomBy(event.deltaY < 0 ? 1.15 : 1 / 1.15);
+        } else {
+          event.currentTarget.scrollLeft += event.deltaY;
+        }
       },
     },
-    h("div", { style: { width: `${total * scale}px` } }, width > 0 && drawing),
+    h("div", { style: { width: `${(length + width - visible) * scale}px` } }, width > 0 && drawing),
+  );
+}
+
+/**
+ * The diagram of the whole run, for a file.
+ * @param {Scene} shown
+ * @param {number} zoom
+ */
+export function wholeSpaceTime(shown, zoom) {
+  const scene = { ...shown, cursor: shown.timeline.end, since: 0, selected: null };
+  const count = scene.track.isSwarm ? SWARM_LANES : scene.track.recording.members.length;
+  const height = TOP + 10 + EXPORTED_LANE * count;
+  const lanes = chooseLanes(scene, count, height);
+  const width = 2 * PADDING + zoom * scene.timeline.space.length + STATUS;
+  const sheet = drawSheet(scene, lanes, { zoom, left: -PADDING, width, height, isWhole: true });
+  return h(
+    "div",
+    { class: "space-time" },
+    h(
+      "svg",
+      { class: "drawing", viewBox: `0 0 ${GUTTER + width} ${height}` },
+      h("g", { transform: `translate(${GUTTER} 0)` }, sheet.plain, sheet.marked),
+      laneNames(scene, lanes),
+    ),
   );
 }
 
 /**
  * @param {Scene} scene
- * @param {import("./sheet.js").Lane[]} lanes
- * @param {number} gutter
+ * @param {Lane[]} lanes
  */
-function laneNames(scene, lanes, gutter) {
+function laneNames(scene, lanes) {
   const focus = selectedIndex(scene, "member");
   return lanes.map(({ label, y, member }) =>
     h(
       "text",
       {
         class: member === focus && member >= 0 ? "lane-name selected" : "lane-name",
-        x: gutter - 6,
+        x: GUTTER - 4,
         y: y + 4,
         onClick: () => member >= 0 && scene.onSelect({ type: "member", index: member }),
       },
       label,
     ),
+  );
+}
+
+/**
+ * @param {Scene} scene
+ * @param {Lane} lane
+ * @param {number} x
+ */
+function laneStatus(scene, { member, y }, x) {
+  if (member < 0) return null;
+  const state = scene.track.stateAt(member, scene.cursor);
+  const unreachable = unreachableFrom(scene, member);
+  const lines = [
+    { text: describeRole(state), name: `phase tone-${state.tone}`, key: `role ${member}` },
+    ...shownFields(scene, member).map(([name, value]) => ({
+      text: `${name}: ${value}`,
+      name: "",
+      key: `field ${member} ${name}`,
+    })),
+    ...(unreachable ? [{ text: `cannot reach ${unreachable}`, name: "fault", key: "" }] : []),
+  ];
+  return lines.map(({ text, name, key }, at) =>
+    drawText(text, {
+      x,
+      y: y + 4 + LINE * (at - (lines.length - 1) / 2),
+      class: `label ${name}`,
+      key: scene.highlights.has(key) ? key : undefined,
+    }),
   );
 }

@@ -6,7 +6,7 @@
 /** @import { Scene } from "./scene.js" */
 import { classes, Fragment, h, useLayoutEffect, useMemo, useRef } from "../kit/view.js";
 import { SYMBOLS } from "../run/format.js";
-import { selectedIndex } from "./scene.js";
+import { drawText, highlight, selectedIndex } from "./scene.js";
 
 /** A single message is too quick to see here, so it leaves a trail for this many microseconds. */
 const TRAIL = 50_000;
@@ -15,8 +15,8 @@ const LEGEND_LINE = 16;
 
 /** @typedef {{ x: number, y: number }} Point */
 
-/** @param {{ scene: Scene, size: Size }} props */
-export function Swarm({ scene, size }) {
+/** @param {{ scene: Scene, size: Size, isForFile?: boolean }} props */
+export function Swarm({ scene, size, isForFile }) {
   const { track, cursor, onSelect } = scene;
   const { members } = track.recording;
   const { width, height } = size;
@@ -36,6 +36,7 @@ export function Swarm({ scene, size }) {
         "g",
         {
           class: classes("member", `tone-${state.tone}`, index === selected && "selected"),
+          ...highlight(scene, `role ${index}`),
           transform: `translate(${points[index].x} ${points[index].y})`,
           onClick: () => onSelect({ type: "member", index }),
         },
@@ -49,19 +50,26 @@ export function Swarm({ scene, size }) {
     const counts = census(states, cutOff.size);
     const label = `Cluster: ${counts.map(({ text }) => text).join(", ")}`;
     const columns = Math.max(2, Math.ceil(counts.length / 2));
-    const legend = counts.map(({ mark, tone, text }, at) => {
+    const legend = counts.map(({ mark, tone, role, text }, at) => {
       const x = 10 + ((at % columns) * (width - 20)) / columns;
       const y = height - 6 - LEGEND_LINE * (1 - Math.floor(at / columns));
-      return h("text", { class: `legend tone-${tone}`, x, y }, h("tspan", null, mark), ` ${text}`);
+      const key = [...scene.highlights.keys()].find(
+        (each) => states[Number(each.split("role ")[1])]?.role === role,
+      );
+      return drawText(`${mark} ${text}`, { x, y, class: `legend tone-${tone}`, key });
     });
     const viewBox = `0 0 ${width} ${height}`;
     return h(
       "svg",
       { class: "drawing swarm", viewBox, role: "img", "aria-label": label },
+      isForFile &&
+        trails(scene, points).map(({ colour, opacity, ...ends }) =>
+          h("line", { ...ends, stroke: colour, opacity }),
+        ),
       nodes,
       legend,
     );
-  }, [look, points, cutOff, selected]);
+  }, [look, points, cutOff, selected, scene.highlights]);
 
   const canvas = useRef(/** @type {HTMLCanvasElement | null} */ (null));
   useLayoutEffect(() => {
@@ -122,11 +130,39 @@ function census(states, cutOff) {
   const counts = roles.map(([role, tone]) => ({
     mark: SYMBOLS[tone],
     tone,
+    role,
     text: `${states.filter((state) => state.role === role).length} ${role}`,
   }));
   return cutOff > 0
-    ? [...counts, { mark: "◌", tone: "failed", text: `${cutOff} cut off` }]
+    ? [...counts, { mark: "◌", tone: "failed", role: "", text: `${cutOff} cut off` }]
     : counts;
+}
+
+/**
+ * @param {Scene} scene
+ * @param {Point[]} points
+ */
+function trails({ track, timeline, cursor, fields }, points) {
+  const recent = track
+    .messagesBetween(cursor - TRAIL, cursor)
+    .filter((index) => !fields || timeline.showsRoutine || !track.isRoutine(index))
+    .slice(-TRAILS_MAX);
+  return recent.map((index) => {
+    const message = track.recording.messages[index];
+    const [from, to] = [points[message.from], points[message.to]];
+    const age = Math.max(0, cursor - (message.ended ?? cursor)) / TRAIL;
+    const share = message.isLost ? 0.5 : 1;
+    const isFaint = track.isRoutine(index) && !timeline.showsRoutine;
+    return {
+      x1: from.x,
+      y1: from.y,
+      x2: from.x + (to.x - from.x) * share,
+      y2: from.y + (to.y - from.y) * share,
+      // These two colours suit both themes, so a change of the theme needs no new frame.
+      colour: message.isLost ? "#d55e00" : "#7b8aa0",
+      opacity: Math.max(0, 1 - age) * (isFaint ? 0.15 : 0.7),
+    };
+  });
 }
 
 /**
@@ -135,7 +171,7 @@ function census(states, cutOff) {
  * @param {Point[]} points
  * @param {Size} size
  */
-function paintTrails(canvas, { track, timeline, cursor }, points, { width, height, scale }) {
+function paintTrails(canvas, scene, points, { width, height, scale }) {
   const ratio = scale * devicePixelRatio;
   // Setting the size also clears the canvas.
   canvas.width = width * ratio;
@@ -143,18 +179,12 @@ function paintTrails(canvas, { track, timeline, cursor }, points, { width, heigh
   const context = canvas.getContext("2d");
   if (!context) return;
   context.scale(ratio, ratio);
-  for (const index of track.messagesBetween(cursor - TRAIL, cursor).slice(-TRAILS_MAX)) {
-    const message = track.recording.messages[index];
-    const [from, to] = [points[message.from], points[message.to]];
-    const age = Math.max(0, cursor - (message.ended ?? cursor)) / TRAIL;
-    const share = message.isLost ? 0.5 : 1;
-    const isFaint = track.isRoutine(index) && !timeline.showsRoutine;
-    // These two colours suit both themes, so a change of the theme needs no new frame.
-    context.strokeStyle = message.isLost ? "#d55e00" : "#7b8aa0";
-    context.globalAlpha = Math.max(0, 1 - age) * (isFaint ? 0.15 : 0.7);
+  for (const { x1, y1, x2, y2, colour, opacity } of trails(scene, points)) {
+    context.strokeStyle = colour;
+    context.globalAlpha = opacity;
     context.beginPath();
-    context.moveTo(from.x, from.y);
-    context.lineTo(from.x + (to.x - from.x) * share, from.y + (to.y - from.y) * share);
+    context.moveTo(x1, y1);
+    context.lineTo(x2, y2);
     context.stroke();
   }
 }

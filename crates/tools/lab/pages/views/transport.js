@@ -79,10 +79,10 @@ function marksOf({ chapters, recordings }, timeline) {
     if (time >= timeline.start) marks.set(kind + left, h("i", { class: kind, style: { left } }));
   };
   for (const { end } of chapters) mark("chapter", end);
-  for (const { notes, invariants, consistency } of recordings) {
+  for (const { notes, invariants, consistency, sessionGuarantees } of recordings) {
     for (const { at, kind } of notes)
       if (kind === "command" || kind === "violation") mark(kind, at);
-    for (const { violation } of [...invariants, ...consistency])
+    for (const { violation } of [...invariants, ...consistency, ...sessionGuarantees])
       if (violation) mark("violation", violation.at);
   }
   return h("div", { class: "marks" }, [...marks.values()]);

@@ -5,11 +5,14 @@
 /** @import { Script } from "../types.js" */
 /** @import { Desk } from "./desk.js" */
 import { Fragment, h, useMemo, useState } from "../kit/view.js";
-import { IconButton } from "../kit/widgets.js";
+import { IconButton, Toggle } from "../kit/widgets.js";
+import { formatLink } from "../run/link.js";
 import { extend } from "../run/script.js";
 import { Caption } from "./caption.js";
-import { CHECKS, useDesk } from "./desk.js";
+import { useDesk } from "./desk.js";
 import { Header } from "./header.js";
+import { Inspector } from "./inspector.js";
+import { LessonStage } from "./lesson-stage.js";
 import { Setup } from "./setup.js";
 import { Keyboard, takeOver } from "./shortcuts.js";
 import { Sidebar } from "./sidebar.js";
@@ -40,7 +43,7 @@ export function Workbench({ run, isBusy, refusal, onChange, onDismiss }) {
     () => h(Setup, { catalog, playback, onChange: change }),
     [playback, refusal],
   );
-  const next = catalog.lessons[lesson + 1];
+  const next = nextLesson(run);
   const canExtend =
     hasControls && lesson < 0 && timeline.end >= script.until && script.until < catalog.untilMax;
   const onExtend = () => change(extend(catalog, script), { at: player.cursor, plays: "yes" });
@@ -50,6 +53,8 @@ export function Workbench({ run, isBusy, refusal, onChange, onDismiss }) {
     h(
       Header,
       { title, isBusy },
+      chapters.length > 0 &&
+        h(Toggle, { label: "All panels", isOn: !desk.chapter, onChange: desk.showAllPanels }),
       h("a", { class: "button quiet", href: "#" }, "All lessons"),
       h(CopyLink, { link: desk.link }),
       h(Keyboard, { desk }),
@@ -68,7 +73,7 @@ export function Workbench({ run, isBusy, refusal, onChange, onDismiss }) {
           h("p", { role: "alert" }, refusal),
           h(IconButton, { icon: "close", label: "Dismiss", class: "quiet", onClick: onDismiss }),
         ),
-      h("div", { class: "views" }, stages(desk), h(Sidebar, { desk })),
+      h("div", { class: "views" }, stages(desk), sidebar(desk)),
       h(Transport, {
         player,
         timeline,
@@ -80,21 +85,37 @@ export function Workbench({ run, isBusy, refusal, onChange, onDismiss }) {
   );
 }
 
+/**
+ * The link to the next lesson, on the path for beginners if the reader follows it.
+ * @param {Run} run
+ */
+function nextLesson({ catalog: { lessons, beginnerPath }, source }) {
+  if (!("lesson" in source)) return undefined;
+  const ids = source.isOnPath ? beginnerPath : lessons.map(({ id }) => id);
+  const next = lessons.find(({ id }) => id === ids[ids.indexOf(source.lesson) + 1]);
+  return next && { title: next.title, link: formatLink({ ...source, lesson: next.id }) };
+}
+
 /** @param {Desk} desk */
-function stages({ run, scenes, titles, verdict, select, setVerdict, setTab }) {
-  const { ready } = run.playback;
+function stages(desk) {
+  const { scenes, chapter } = desk;
   // Some simulators report only notes. The event list then gets the whole width.
   if (scenes[0].track.recording.members.length === 0) return null;
-  const isCompared = scenes.length > 1;
-  const columns = scenes.map((scene, at) => {
-    const onVerdict = (/** @type {string} */ name) => {
-      select(at, null);
-      setVerdict(name);
-      setTab(CHECKS);
-    };
-    return h(Stage, { scene, ready, title: titles[at], isCompared, verdict, onVerdict });
-  });
+  const columns = scenes.map((_, side) =>
+    chapter ? h(LessonStage, { desk, side, chapter }) : h(Stage, { desk, side }),
+  );
   return h("div", { class: "stages-of-systems" }, columns);
+}
+
+/**
+ * A lesson has a sidebar only while the reader inspects something.
+ * @param {Desk} desk
+ */
+function sidebar(desk) {
+  const { chapter, scenes, side, selected, select, onCommand } = desk;
+  if (!chapter) return h(Sidebar, { desk });
+  const props = { scene: scenes[side], onCommand, onClose: () => select(side, null) };
+  return selected && h("div", { class: "sidebar" }, h(Inspector, { ...props, item: selected }));
 }
 
 /**

@@ -1,26 +1,32 @@
-//! The facts that a lesson waits for or expects. They are checked against the recording, so they
-//! describe exactly what the reader sees. A fact about messages or notes ignores those from before
-//! the start of the chapter.
+//! The facts that a lesson waits for, expects or shows. They are checked against the recording, so
+//! they describe exactly what the reader sees. A fact about messages, syncs, notes or outages
+//! ignores those from before the start of the chapter.
 //!
 //! | fact | meaning |
 //! |---|---|
-//! | `not FACT` | the opposite |
+//! | `not FACT` | the opposite; it cannot be shown |
 //! | `M is ROLE`, `M is paused` | `M` is a member's id or name, or `all` for all running servers |
 //! | `M shows FIELD = VALUE` | a field of its state |
-//! | `M has TEXT STAGE`, `M lacks TEXT` | an entry of its log: logged, durable, committed or applied |
+//! | `M has TEXT STAGE`, `M lacks TEXT` | an entry of its log: logged, durable, committed or applied. `TEXT` may end with `in term 2` |
 //! | `count N ROLE` | exactly this many members have the role |
-//! | `sent KIND`, `received KIND` | optionally followed by `from M`, `to M`, `with FIELD = VALUE` |
+//! | `sent KIND`, `received KIND` | optionally followed by `from M`, `to M`, `with FIELD = VALUE`; or by `with FIELD`, to show any value |
+//! | `token with FIELD = VALUE` | a field of Totem's last token |
+//! | `synced M` | its disk has completed a sync |
 //! | `said TEXT` | a note contains the text |
+//! | `znode PATH`, `znode PATH with FIELD = VALUE` | a znode exists |
 //! | `op N succeeded`, `failed`, `unknown`, `waits` | the outcome of the Nth operation |
 //! | `op N returned TEXT` | its result |
 //! | `op N took under MS`, `over MS` | its duration |
-//! | `outage under MS`, `over MS` | the time without service that has ended in this chapter |
+//! | `outage under MS`, `over MS` | the time without service, optionally followed by `at M` |
 //! | `holds NAME`, `violates NAME` | the verdict on an invariant or a consistency model |
 
+use crate::api::Highlight;
 use crate::recorder::Recorder;
-use crate::recording::{ArgumentType, ClientOutcome, DisplayedRole, RecordedMemberState};
+use crate::recording::{
+    ArgumentType, ClientOutcome, DisplayedRole, RecordedLogEntry, RecordedMessage,
+};
 use crate::system_run::SystemRun;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What the words of a fact refer to.
 pub(super) struct ConditionEvaluator<'l> {
@@ -30,45 +36,56 @@ pub(super) struct ConditionEvaluator<'l> {
     pub(super) since: u64,
 }
 
+/// What shows that a fact is true; `None` if it is false. An error says that the fact is malformed,
+/// or names something that does not exist.
+type Evidence = Result<Option<Vec<Highlight>>, String>;
+
+/// A fact about messages highlights the first one on each link, for at most this many links.
+const LINKS_MAX: usize = 4;
+
 impl ConditionEvaluator<'_> {
-    /// Fails if the fact is malformed or names something that does not exist.
-    pub(super) fn evaluate(&self, run: &SystemRun, fact: &str) -> Result<bool, String> {
+    pub(super) fn evaluate(&self, run: &SystemRun, fact: &str) -> Evidence {
         let (first, rest) = fact.split_once(' ').ok_or("a fact has several words")?;
         let recorder = run.recorder();
         let recording = &recorder.recording;
+        let state = |member: &usize| recorder.latest_state(*member);
         Ok(match first {
-            "not" => !self.evaluate(run, rest)?,
+            "not" => self.evaluate(run, rest)?.is_none().then(Vec::new),
             "count" => {
                 let (count, role) = rest.split_once(' ').ok_or("expected a number and a role")?;
-                let states =
-                    (0..recording.members.len()).filter_map(|at| recorder.latest_state(at));
-                states.filter(|state| state.role == role).count() as u64 == parse_number(count)?
+                let holders = (0..recording.members.len())
+                    .filter(|member| state(member).is_some_and(|it| it.role == role));
+                let roles: Vec<_> = holders.map(|it| timeless(format!("role {it}"))).collect();
+                (roles.len() as u64 == parse_number(count)?).then_some(roles)
             }
-            "sent" | "received" => self.has_message(run, first == "received", rest)?,
+            "sent" | "received" => self.find_messages(run, first == "received", rest)?,
+            "token" => find_token(&recorder, rest)?,
+            "synced" => {
+                let member = self.resolve_member(run, rest)?;
+                let mut syncs = recording.syncs.iter().enumerate();
+                let found = syncs.find(|(_, (at, it))| *at >= self.since && *it == member);
+                found.map(|(index, (at, _))| vec![highlight(format!("sync {index}"), *at)])
+            }
             "said" => {
-                recording.notes.iter().any(|it| it.at >= self.since && it.text.contains(rest))
+                let mut notes = recording.notes.iter().enumerate();
+                let found = notes.find(|(_, it)| it.at >= self.since && it.text.contains(rest));
+                found.map(|(index, note)| vec![highlight(format!("note {index}"), note.at)])
             }
-            "op" => has_operation(&recorder, rest)?,
-            "outage" => {
-                let outages =
-                    recording.outages.iter().flatten().filter(|(_, end)| *end >= self.since);
-                is_within_time_bound(outages.map(|(start, end)| end - start).sum(), rest)?
-            }
+            "znode" => find_znode(&recorder, rest),
+            "op" => find_operation(&recorder, rest)?,
+            "outage" => self.find_outage(run, rest)?,
             "holds" | "violates" => {
                 let verdict = run.verdicts().into_iter().flatten().find(|it| it.name == rest);
-                verdict.ok_or("no such property")?.violation.is_none() == (first == "holds")
+                let holds = verdict.ok_or("no such property")?.violation.is_none();
+                (holds == (first == "holds")).then(|| vec![timeless(format!("verdict {rest}"))])
             }
             "all" => {
-                let states = recording.servers().filter_map(|at| recorder.latest_state(at));
-                let mut running = states.filter(|it| it.tone != DisplayedRole::Down);
-                running.try_fold(true, |all, state| has_state(state, rest).map(|it| all && it))?
+                let runs = |it: &usize| state(it).is_some_and(|it| it.tone != DisplayedRole::Down);
+                let each =
+                    recording.servers().filter(runs).map(|it| find_state(&recorder, it, rest));
+                each.collect::<Result<Option<Vec<_>>, _>>()?.map(|all| all.concat())
             }
-            _ => has_state(
-                recorder
-                    .latest_state(self.resolve_member(run, first)?)
-                    .ok_or("it has no state yet")?,
-                rest,
-            )?,
+            _ => find_state(&recorder, self.resolve_member(run, first)?, rest)?,
         })
     }
 
@@ -78,69 +95,139 @@ impl ConditionEvaluator<'_> {
         external.map_or_else(|| run.find_member(id, ArgumentType::Member), Ok)
     }
 
-    fn has_message(&self, run: &SystemRun, must_arrive: bool, text: &str) -> Result<bool, String> {
-        let (text, field) =
-            text.split_once(" with ").map_or((text, None), |(text, field)| (text, Some(field)));
-        let split = |text, word| match str::split_once(text, word) {
-            Some((text, member)) => {
-                self.resolve_member(run, member).map(|member| (text, Some(member)))
-            }
-            None => Ok((text, None)),
-        };
-        let (text, to) = split(text, " to ")?;
-        let (kind, from) = split(text, " from ")?;
-        let recording = &run.recorder().recording;
-        Ok(recording.messages.iter().any(|it| {
-            let at = if must_arrive { it.ended.filter(|_| !it.is_lost) } else { Some(it.sent) };
+    /// Splits off the member that follows `word` at the end of the text, if there is one.
+    fn split_member<'t>(
+        &self,
+        run: &SystemRun,
+        text: &'t str,
+        word: &str,
+    ) -> Result<(&'t str, Option<usize>), String> {
+        let (text, member) = split_optional(text, word);
+        Ok((text, member.map(|it| self.resolve_member(run, it)).transpose()?))
+    }
+
+    fn find_messages(&self, run: &SystemRun, must_arrive: bool, text: &str) -> Evidence {
+        let (text, field) = split_optional(text, " with ");
+        let (text, to) = self.split_member(run, text, " to ")?;
+        let (kind, from) = self.split_member(run, text, " from ")?;
+        let (recording, mut links) = (&run.recorder().recording, BTreeSet::new());
+        let wanted = |(index, it): (usize, &RecordedMessage)| {
+            // The event that ends a chapter often causes the first messages of the next one.
+            let at = if must_arrive { it.ended.filter(|_| !it.is_lost) } else { Some(it.sent + 1) };
             let content = &recording.contents[it.content];
-            at.is_some_and(|at| at >= self.since)
+            let is_match = at? >= self.since
                 && recording.kinds[content.kind].name == kind
                 && from.is_none_or(|from| from == it.from)
-                && to.is_none_or(|to| to == it.to)
-                && field.is_none_or(|field| has_field(&content.fields, field))
-        }))
+                && to.is_none_or(|to| to == it.to);
+            let detail = match field.filter(|_| is_match) {
+                Some(field) => content.fields.iter().find_map(|(name, value)| {
+                    Some(format!("{name} = {value}")).filter(|it| it == field || *name == field)
+                })?,
+                None => String::new(),
+            };
+            (is_match && links.insert((it.from, it.to)))
+                .then(|| Highlight { detail, ..highlight(format!("message {index}"), it.sent) })
+        };
+        let found = recording.messages.iter().enumerate().filter_map(wanted).take(LINKS_MAX);
+        Ok(Some(found.collect::<Vec<_>>()).filter(|found| !found.is_empty()))
+    }
+
+    fn find_outage(&self, run: &SystemRun, text: &str) -> Evidence {
+        let (bound, member) = self.split_member(run, text, " at ")?;
+        let recording = &run.recorder().recording;
+        let (key, outages) = match member {
+            Some(member) => (format!("outage {member}"), &recording.members[member].outages),
+            None => ("outage".to_owned(), recording.outages.as_ref().ok_or("it is not measured")?),
+        };
+        let within =
+            |(start, end): &(u64, u64)| run.now().min(*end).saturating_sub(self.since.max(*start));
+        let holds = is_within_time_bound(outages.iter().map(within).sum(), bound)?;
+        Ok(holds.then(|| vec![timeless(key)]))
     }
 }
 
-fn has_state(state: &RecordedMemberState, fact: &str) -> Result<bool, String> {
-    Ok(match fact.split_once(' ').ok_or("expected is, shows, has or lacks")? {
-        ("is", "paused") => state.is_paused,
-        ("is", role) => state.role == role,
-        ("shows", field) => has_field(&state.fields, field),
-        ("lacks", text) => state.log.iter().all(|entry| entry.text != text),
+fn highlight(key: String, since: u64) -> Highlight {
+    Highlight { side: 0, key, detail: String::new(), since }
+}
+
+/// A highlight that needs no particular time in the space-time diagram.
+fn timeless(key: String) -> Highlight {
+    highlight(key, crate::limits::UNTIL_MAX)
+}
+
+fn split_optional<'t>(text: &'t str, separator: &str) -> (&'t str, Option<&'t str>) {
+    text.split_once(separator).map_or((text, None), |(text, rest)| (text, Some(rest)))
+}
+
+fn find_state(recorder: &Recorder, member: usize, fact: &str) -> Evidence {
+    let state = recorder.latest_state(member).ok_or("it has no state yet")?;
+    // One entry may hold several transactions.
+    let is_entry = |entry: &RecordedLogEntry, text| {
+        let (text, term) = split_optional(text, " in ");
+        entry.text.split(", ").any(|it| it == text) && term.is_none_or(|it| it == entry.term_label)
+    };
+    let key = match fact.split_once(' ').ok_or("expected is, shows, has or lacks")? {
+        ("is", "paused") => state.is_paused.then(|| format!("role {member}")),
+        ("is", role) => (state.role == role).then(|| format!("role {member}")),
+        ("shows", field) => {
+            find_field(&state.fields, field).map(|name| format!("field {member} {name}"))
+        }
+        ("lacks", text) => {
+            (!state.log.iter().any(|it| is_entry(it, text))).then(|| format!("log {member}"))
+        }
         ("has", entry) => {
             let (text, stage) = entry.rsplit_once(' ').ok_or("expected a text and a stage")?;
-            state
-                .log
-                .iter()
-                .any(|it| it.text == text && format!("{:?}", it.stage).eq_ignore_ascii_case(stage))
+            let found = state.log.iter().rfind(|it| is_entry(it, text) && it.stage.name() == stage);
+            found.map(|it| format!("entry {member} {} {}", it.position, it.text))
         }
         _ => return Err("expected is, shows, has or lacks".to_owned()),
-    })
+    };
+    Ok(key.map(|key| vec![timeless(key)]))
 }
 
-fn has_field(fields: &[(&str, String)], fact: &str) -> bool {
-    fields.iter().any(|(name, value)| fact.split_once(" = ") == Some((name, value)))
+/// The name in `NAME = VALUE`, if that field has that value.
+fn find_field<'f>(fields: &[(&'f str, String)], fact: &str) -> Option<&'f str> {
+    let found = fields.iter().find(|(name, value)| fact.split_once(" = ") == Some((name, value)));
+    found.map(|(name, _)| *name)
 }
 
-fn has_operation(recorder: &Recorder, fact: &str) -> Result<bool, String> {
+fn find_token(recorder: &Recorder, fact: &str) -> Evidence {
+    let field = fact.strip_prefix("with ").ok_or("expected with")?;
+    let recording = &recorder.recording;
+    let mut contents = recording.messages.iter().map(|it| &recording.contents[it.content]);
+    let token = contents.rfind(|content| recording.kinds[content.kind].name == "Token");
+    Ok(token.and_then(|it| find_field(&it.fields, field)).map(|_| vec![timeless("token".into())]))
+}
+
+fn find_znode(recorder: &Recorder, fact: &str) -> Option<Vec<Highlight>> {
+    let (path, field) = split_optional(fact, " with ");
+    let (_, znodes) = recorder.recording.znodes.last()?;
+    let znode = znodes.iter().find(|znode| znode.path == path)?;
+    let name = field.map_or(Some("path"), |field| find_field(&znode.fields, field))?;
+    Some(vec![timeless(format!("znode {path} {name}"))])
+}
+
+fn find_operation(recorder: &Recorder, fact: &str) -> Evidence {
     let (position, fact) = fact.split_once(' ').ok_or("expected a number and an outcome")?;
-    let operation =
-        recorder.recording.operations.get((parse_number(position)? as usize).wrapping_sub(1));
-    let operation = operation.ok_or("no such operation")?;
+    let index = (parse_number(position)? as usize).wrapping_sub(1);
+    let operation = recorder.recording.operations.get(index).ok_or("no such operation")?;
     let outcome = operation.returned.map(|_| operation.outcome);
-    Ok(match fact.split_once(' ').unwrap_or((fact, "")) {
+    let since = operation.returned.unwrap_or(operation.invoked);
+    let mut found = highlight(format!("operation {index}"), since);
+    let holds = match fact.split_once(' ').unwrap_or((fact, "")) {
         ("waits", "") => outcome.is_none(),
         ("succeeded", "") => outcome == Some(ClientOutcome::Succeeded),
         ("failed", "") => outcome == Some(ClientOutcome::Failed),
         ("unknown", "") => outcome == Some(ClientOutcome::Unknown),
         ("returned", result) => operation.result == result,
-        ("took", bound) => is_within_time_bound(
-            operation.returned.ok_or("it still waits")? - operation.invoked,
-            bound,
-        )?,
+        ("took", bound) => {
+            let micros = operation.returned.ok_or("it still waits")? - operation.invoked;
+            found.detail = format!("{} ms", (micros + 500) / 1_000);
+            is_within_time_bound(micros, bound)?
+        }
         _ => return Err("unknown outcome".to_owned()),
-    })
+    };
+    Ok(holds.then(|| vec![found]))
 }
 
 fn is_within_time_bound(micros: u64, bound: &str) -> Result<bool, String> {

@@ -35,8 +35,8 @@ impl InternTables {
         is_paused: bool,
         log: Vec<LogEntryView>,
     ) -> usize {
-        let log = log.into_iter().map(to_recorded_entry).collect();
-        let (role, category, about, fields) = match role {
+        let log: Vec<_> = log.into_iter().map(to_recorded_entry).collect();
+        let (role, category, about, mut fields) = match role {
             Some(RoleDescription { name, about, class, fields }) => {
                 (name, displayed_role(class), about, fields)
             }
@@ -47,6 +47,9 @@ impl InternTables {
                 Vec::new(),
             ),
         };
+        let last =
+            log.last().map(|it| ("last entry", format!("{} ({})", it.text, it.stage.name())));
+        fields.extend(last);
         let state = RecordedMemberState { role, tone: category, about, is_paused, fields, log };
         intern(&mut self.states, &mut recording.states, state)
     }
@@ -69,12 +72,14 @@ fn displayed_role(class: RoleCategory) -> DisplayedRole {
     }
 }
 
-fn to_recorded_entry(LogEntryView { position, text, progress }: LogEntryView) -> RecordedLogEntry {
+fn to_recorded_entry(entry: LogEntryView) -> RecordedLogEntry {
+    let LogEntryView { position, text, progress, term } = entry;
+    let (term, label) = term.unzip();
     let stage = match progress {
         EntryProgress::Logged => LogEntryStage::Logged,
         EntryProgress::Durable => LogEntryStage::Durable,
         EntryProgress::Committed => LogEntryStage::Committed,
         EntryProgress::Applied => LogEntryStage::Applied,
     };
-    RecordedLogEntry { position, text, stage }
+    RecordedLogEntry { position, text, stage, term, term_label: label.unwrap_or_default() }
 }

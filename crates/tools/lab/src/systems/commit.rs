@@ -42,6 +42,7 @@ pub(super) const TWO_PHASE: SystemDefinition = SystemDefinition {
             rules: &["AC3"],
         },
     ],
+    replicated_fields: &[],
     start: |settings, seed, recorder| start(Protocol::TwoPhase, settings, seed, recorder),
 };
 

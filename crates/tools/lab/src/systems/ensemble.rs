@@ -3,12 +3,14 @@
 mod clients;
 mod commands;
 mod storage;
+mod znodes;
 
 use super::{
     CommandError, ROUND_TRIP, SettingValues, SimulatedSystem, SystemDefinition, define_setting,
 };
 use crate::api::{SystemSetting, SystemSummary};
 use crate::command::ResolvedCommand;
+use crate::limits::ZNODES_MAX;
 use crate::recorder::{self, SharedRecorder};
 use crate::recording::CommandDefinition;
 use crate::verdicts::Invariant;
@@ -76,6 +78,7 @@ pub(super) const ZAB: SystemDefinition = SystemDefinition {
             rules: &["session"],
         },
     ],
+    replicated_fields: &["x", "instances", "epoch", "term", "promised", "members", "voters"],
     start: |settings, seed, recorder| start(EngineKind::Zab, settings, seed, recorder),
 };
 
@@ -84,7 +87,15 @@ pub(super) const RAFT: SystemDefinition = SystemDefinition {
         id: "raft",
         title: "Raft",
         about: "A leader for each term, elected after a random timeout, replicates its log.",
-        settings: SETTINGS,
+        settings: &[
+            SIZE,
+            OBSERVERS,
+            SPARES,
+            CLIENTS,
+            STORAGE,
+            RECENT_ENTRIES,
+            define_setting("single", "One entry per message (1 is yes)", [0, 0, 1]),
+        ],
         ..ZAB.summary
     },
     start: |settings, seed, recorder| start(EngineKind::Raft, settings, seed, recorder),
@@ -96,7 +107,8 @@ pub(super) const PAXOS: SystemDefinition = SystemDefinition {
         id: "multi-paxos",
         title: "Multi-Paxos",
         about: "One proposer prepares all slots at once, and then needs one phase for each write.",
-        ..RAFT.summary
+        settings: SETTINGS,
+        ..ZAB.summary
     },
     start: |settings, seed, recorder| start(EngineKind::Paxos, settings, seed, recorder),
     ..ZAB
@@ -107,7 +119,8 @@ pub(super) const TOTEM: SystemDefinition = SystemDefinition {
         id: "totem",
         title: "Totem",
         about: "No leader: a token circles a ring, and its holder may broadcast.",
-        ..RAFT.summary
+        settings: SETTINGS,
+        ..ZAB.summary
     },
     start: |settings, seed, recorder| start(EngineKind::Totem, settings, seed, recorder),
     ..ZAB
@@ -142,7 +155,16 @@ fn start(
         ];
     }
     let (clients, recent_entries) = (settings["clients"] as usize, settings["recent"] as usize);
-    let layout = SandboxLayout { engine, setup: membership, spares, clients, recent_entries };
+    let sends_single_entries = settings.get("single") == Some(&1);
+    let layout = SandboxLayout {
+        engine,
+        setup: membership,
+        spares,
+        clients,
+        recent_entries,
+        sends_single_entries,
+    };
+    recorder.borrow_mut().engine = Some(engine);
     let mut sandbox = Sandbox::new(&layout, seed, recorder::recording_trace(recorder));
     let (now, servers) = (sandbox.servers().now(), sandbox.servers().size());
     let storage = (settings["storage"] > 0)
@@ -184,6 +206,9 @@ impl SimulatedSystem for EnsembleSystem {
         for (client, learned) in self.sandbox.take_client_events() {
             self.handle_client_event(client, learned)?;
         }
+        if let Some(znodes) = self.sandbox.changed_znodes(ZNODES_MAX) {
+            self.recorder.borrow_mut().record_znodes(self.now, znodes::describe(&znodes));
+        }
         Ok(true)
     }
 
@@ -206,7 +231,7 @@ impl SimulatedSystem for EnsembleSystem {
         Ok(true)
     }
 
-    fn is_available(&self) -> Option<bool> {
-        Some(self.sandbox.is_available())
+    fn can_write_at(&self, server: usize) -> Option<bool> {
+        Some(self.sandbox.can_write_at(server))
     }
 }

@@ -14,6 +14,12 @@ const DURATION: (&str, ArgumentType) = ("Milliseconds", ArgumentType::Millisecon
 const FROM: (&str, ArgumentType) = ("From", ArgumentType::Member);
 const TO: (&str, ArgumentType) = ("To", ArgumentType::Member);
 
+pub(super) const ADVANCE_CLOCK: CommandDefinition = define_command(
+    (PROCESSES_HEADING, "clock", "Advance clock"),
+    &[SERVER, DURATION],
+    "The clock jumps forward.",
+);
+
 const FAULT_COMMANDS: [CommandDefinition; 12] = [
     define_command(
         (PROCESSES_HEADING, "crash", "Crash"),
@@ -40,11 +46,7 @@ const FAULT_COMMANDS: [CommandDefinition; 12] = [
         &[SERVER],
         "The clock jumps to the next timer.",
     ),
-    define_command(
-        (PROCESSES_HEADING, "clock", "Advance clock"),
-        &[SERVER, DURATION],
-        "The clock jumps forward.",
-    ),
+    ADVANCE_CLOCK,
     define_command(
         (NETWORK_HEADING, "partition", "Partition"),
         &[("One side", ArgumentType::Servers)],

@@ -31,6 +31,7 @@ pub(super) const GOSSIP: SystemDefinition = SystemDefinition {
     ready: 0,
     round_trip: ROUND_TRIP,
     invariants: &[],
+    replicated_fields: &["living", "suspect", "dead"],
     start,
 };
 

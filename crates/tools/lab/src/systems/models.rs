@@ -78,6 +78,8 @@ struct ModelEnvironment {
 
 const OPERATION_TIMEOUT: Duration = Duration::from_millis(500);
 
+const TIMESTAMPS_PER_MICROSECOND: u64 = 1_000;
+
 const READ: CommandDefinition = define_command(
     (REQUESTS_HEADING, "read", "Read"),
     &[CLIENT, SERVER],
@@ -115,7 +117,7 @@ impl ModelEnvironment {
         let ("write" | "read", &[client, server]) = (command.verb, &command.members[..]) else {
             return false;
         };
-        let (mut recorder, at) = (self.recorder.borrow_mut(), format!(" at {}", server + 1));
+        let (mut recorder, at) = (self.recorder.borrow_mut(), format!(" at server {}", server + 1));
         let (operation, view, values) = if command.verb == "write" {
             let (operation, value) = recorder.begin_write(self.now, client, &at);
             let view = MessageDescription::new("write", "A client's write.").with(&[("x", &value)]);
@@ -136,6 +138,20 @@ impl ModelEnvironment {
         let mut view = MessageDescription::new(kind, "The result of a client's request.");
         view.fields.extend(value.map(|value| ("x", value.to_string())));
         self.send(cause, client, view, value.into_iter().collect());
+    }
+
+    /// Gives the value of a client's write a timestamp from a clock that is `ahead` by this much.
+    fn assign_timestamp(&self, write: &ModelMessage, ahead: Duration) {
+        let mut recorder = self.recorder.borrow_mut();
+        // The value breaks ties. It is unique, and below the number of commands.
+        let micros = recorder.to_recording_micros(self.now + ahead);
+        let timestamp = micros * TIMESTAMPS_PER_MICROSECOND + write.values[0];
+        recorder.record_timestamp(write.operation, timestamp);
+    }
+
+    /// The timestamp of a value. A real protocol would send it along with the value.
+    fn timestamp_of(&self, value: u64) -> u64 {
+        self.recorder.borrow().timestamps.get(&value).copied().unwrap_or(0)
     }
 
     fn complete_operation(&self, operation: usize, outcome: ClientOutcome, result: &str) {

@@ -36,6 +36,7 @@ pub(super) const REGISTRY: SystemDefinition = SystemDefinition {
     ready: super::ensemble::READY_TIME_MICROS,
     round_trip: ROUND_TRIP,
     invariants: &[],
+    replicated_fields: &["instances", "overrides", "version vector", "suspect", "dead"],
     start,
 };
 
@@ -154,6 +155,10 @@ impl RegistrySystem {
 impl SimulatedSystem for RegistrySystem {
     simulated_by!(cluster);
 
+    fn can_write_at(&self, server: usize) -> Option<bool> {
+        Some(self.cluster.hosts[server].is_running())
+    }
+
     fn supported_commands(&self) -> Vec<CommandDefinition> {
         const WEIGHT: CommandDefinition = define_command(
             (REQUESTS_HEADING, "weight", "Override weight"),
@@ -186,7 +191,7 @@ impl SimulatedSystem for RegistrySystem {
         let operation = recorder.begin_operation(
             now,
             command.members[0],
-            format!("{request} at {}", command.members[1] + 1),
+            format!("{request} at agent {}", command.members[1] + 1),
         );
         match result {
             Some(result) => {

@@ -99,6 +99,7 @@ fn record_replay(
         SharedRecorder::default(),
         Rc::new(RefCell::new(TraceTimeFilter { from, messages_max, ..TraceTimeFilter::default() })),
     );
+    recorder.borrow_mut().engine = Some(replay.engine());
     let (to_recorder, to_tail) = (recorder.clone(), window.clone());
     let (has_only_text, is_timeless) = (replay.has_only_text(), replay.has_instant_messages());
     let trace = Trace::with_observer(move |now, event| {

@@ -48,6 +48,7 @@ pub(super) const SYNOD: SystemDefinition = SystemDefinition {
             rules: &["P1", "P8"],
         },
     ],
+    replicated_fields: &["promised", "accepted ballot", "accepted value", "chosen"],
     start,
 };
 

@@ -17,6 +17,8 @@ fn every_lesson_runs_and_its_script_gives_the_same_run() {
             let caption = &chapter.caption;
             assert!(!caption.contains('{') && caption.len() <= 330, "{id}: {caption}");
             assert!(chapter.start < chapter.end, "{id}: nothing happens in {caption}");
+            assert!(!chapter.highlights.is_empty(), "{id}: nothing is shown for {caption}");
+            assert!((1..=3).contains(&chapter.panels.concat().len()), "{id}: {caption}");
         }
         let replayed = script::run(playback.script.clone()).unwrap();
         assert_eq!(replayed.script, playback.script, "{id}");
@@ -24,15 +26,10 @@ fn every_lesson_runs_and_its_script_gives_the_same_run() {
 }
 
 #[test]
-fn every_caption_has_a_fact() {
-    for (name, text) in lesson::LESSON_FILES {
-        for chapter in text.split("\n\n").filter(|part| part.starts_with("> ")) {
-            assert!(
-                chapter.contains("\nexpect ") || chapter.contains("\nuntil "),
-                "{name}: {chapter}"
-            );
-        }
-    }
+fn the_path_for_beginners_starts_with_the_first_lesson_and_has_only_lessons() {
+    let ids: Vec<_> = lesson::all_lessons().unwrap().iter().map(|it| it.summary.id).collect();
+    assert_eq!(lesson::BEGINNER_PATH[0], ids[0]);
+    assert!(lesson::BEGINNER_PATH.iter().all(|id| ids.contains(id)));
 }
 
 #[test]
@@ -45,7 +42,10 @@ fn a_false_or_malformed_fact_fails_a_lesson() {
     };
     let true_facts = [
         "all is committed",
-        "1 shows rows = free",
+        "1 shows row = free",
+        "1 shows balance = 80",
+        "C shows votes received = yes from 1, yes from 2",
+        "synced C",
         "1 has committed durable",
         "count 3 committed",
         "received YES from 1 to C",
@@ -60,7 +60,7 @@ fn a_false_or_malformed_fact_fails_a_lesson() {
     }
     for line in [
         "expect 1 is aborted",
-        "expect 1 shows rows = locked",
+        "expect 1 shows row = locked",
         "expect sent YES from C",
         "expect sent YES to 1",
         "expect op 1 failed",
@@ -71,6 +71,10 @@ fn a_false_or_malformed_fact_fails_a_lesson() {
         "do commit",
         "do crash 9",
         "jump",
+        "show 1 is aborted",
+        "show not 1 is aborted",
+        "show 1 is committed\nwait 1\nshow 2 is committed",
+        "panels picture",
     ] {
         assert!(outcome(line).is_err(), "{line}");
     }

@@ -75,6 +75,76 @@ fn every_engine_is_ready_in_time_and_has_one_outage_when_its_leader_crashes() {
 }
 
 #[test]
+fn a_client_moves_to_another_server_and_keeps_its_session() {
+    for engine in ENGINES {
+        // The second case names the dead server, which the client gives up after a timeout.
+        for retry in [None, Some((3_300, "read A 1"))] {
+            let mut commands = vec![(3_000, "ephemeral A /alive"), (3_200, "crash 1")];
+            commands.extend(retry.into_iter().chain([(11_000, "get B /alive")]));
+            let recording = record(engine, 12_000, &commands);
+            let last = recording.operations.last().unwrap();
+            assert_eq!(last.outcome, ClientOutcome::Succeeded, "{engine} {retry:?}");
+            assert!(retry.is_none() || results(&recording)[1] == "timed out", "{engine}");
+        }
+    }
+}
+
+#[test]
+fn only_the_messages_of_an_idle_ensemble_are_routine() {
+    let counts = |engine, commands: &[(u64, &str)]| {
+        let recording = record(engine, 9_000, commands);
+        let sent = recording.messages.iter().filter(|it| it.sent >= 3_000_000);
+        let kinds = sent.map(|it| &recording.kinds[recording.contents[it.content].kind]);
+        let routine = kinds.clone().filter(|it| it.is_routine && it.name != "Token").count();
+        (kinds.filter(|it| !it.is_routine).count(), routine)
+    };
+    let writes: Vec<_> = (0..10).map(|at| (3_000 + 500 * at, "write A 1")).collect();
+    for engine in ENGINES {
+        let (idle, busy) = (counts(engine, &[]), counts(engine, &writes));
+        assert!(idle.0 == 0 && busy.0 >= 80, "{engine}: {idle:?} {busy:?}");
+        // A write may make Totem ask for an idle token, which it also does for its sessions.
+        assert!(busy.1 <= idle.1 + 2 * writes.len(), "{engine}: {idle:?} {busy:?}");
+    }
+}
+
+#[test]
+fn a_server_that_is_cut_off_has_an_outage_although_the_ensemble_has_none() {
+    for engine in ["zab", "raft", "multi-paxos"] {
+        let recording = record(engine, 6_000, &[(4_000, "partition 1")]);
+        let last = |outages: &[(u64, u64)]| *outages.last().unwrap();
+        assert_eq!(last(&recording.members[0].outages), (4_000_000, 6_000_000), "{engine}");
+        assert!(last(&recording.members[1].outages).1 < 3_000_000, "{engine}");
+        assert!(last(&recording.outages.unwrap()).1 < 3_000_000, "{engine}");
+    }
+}
+
+#[test]
+fn raft_and_paxos_are_shown_in_their_own_terms() {
+    for (engine, first, second) in
+        [("raft", "term 1", "term 2"), ("multi-paxos", "ballot 1", "ballot 2")]
+    {
+        let commands = [(3_000, "crash leader"), (4_500, "write A follower")];
+        let recording = record(engine, 5_000, &commands);
+        let states = recording.servers().map(|it| recording.members[it].states.last().unwrap().1);
+        let log = states.map(|it| &recording.states[it].log).max_by_key(|it| it.len()).unwrap();
+        assert!(log.iter().zip(1..).all(|(entry, index)| entry.position == index.to_string()));
+        let no_ops: Vec<_> = log.iter().filter(|entry| entry.text == "no-op").collect();
+        assert!(no_ops[0].term_label.starts_with(first), "{no_ops:?}");
+        assert!(no_ops[1].term_label.starts_with(second), "{no_ops:?}");
+    }
+    for engine in ["raft", "multi-paxos", "totem"] {
+        let commands =
+            [(3_000, "crash leader"), (4_000, "restart down"), (6_000, "partition leader")];
+        let recording = record(engine, 9_000, &commands);
+        let fields = recording.states.iter().flat_map(|state| &state.fields).map(|it| it.0);
+        for text in recording.notes.iter().map(|note| &*note.text).chain(fields) {
+            let is_of_zab = ["zxid", "epoch", "DIFF", "looking"].iter().any(|it| text.contains(it));
+            assert!(!is_of_zab, "{engine}: {text}");
+        }
+    }
+}
+
+#[test]
 fn a_wiped_server_gets_the_data_back() {
     for engine in ENGINES {
         let commands =
@@ -152,7 +222,7 @@ fn draw_command(rng: &mut Rng, recording: &Recording, definitions: &[CommandDefi
 }
 
 /// Only three-phase commit may violate an invariant, and only the teaching models may violate
-/// ZooKeeper's guarantees for writes. A run wipes at most one disk. It never combines a wipe with a
+/// ZooKeeper's guarantees. A run wipes at most one disk. It never combines a wipe with a
 /// reconfiguration, because a reconfiguration may leave a single voter.
 #[test]
 fn random_commands_violate_no_invariant() {
@@ -183,7 +253,8 @@ fn random_commands_violate_no_invariant() {
             let ordered = recording
                 .consistency
                 .iter()
-                .filter(|it| it.name == "monotonic writes" && !recording.is_model);
+                .chain(&recording.session_guarantees)
+                .filter(|it| it.name != "linearizable" && !recording.is_model);
             let violation =
                 recording.invariants.iter().chain(ordered).find_map(|it| it.violation.as_ref());
             assert!(

@@ -2,18 +2,19 @@
 //! operations.
 
 use super::EnsembleSystem;
+use super::znodes::LOCK_PATH;
 use crate::command::ResolvedCommand;
 use crate::recording::{ClientOutcome, NoteKind};
-use crate::systems::CommandError;
+use crate::systems::{CLIENT_NAMES, CommandError};
 use client_core::{
     ANY_VERSION, Error, LINEARIZABLE_READS, LockAttempt, LockMode, LockQueueEntry, MultiWriteOp,
     NamingScheme, READS_SCHEME, RecipeId, RecipeUpdate, Reply, Request, WatcherId, ZnodeMode,
 };
-use sim::sandbox::{ClientEvent, DISPLAYED_ZNODE};
+use sim::sandbox::{ClientEvent, DISPLAYED_SERVICE, DISPLAYED_ZNODE};
 use sim_kit::Violation;
 use std::collections::BTreeMap;
-use trace::view::comma_separated;
-use wire::{Acl, ErrorCode};
+use trace::view::{comma_separated, format_zxid};
+use wire::{Acl, AuthId, ErrorCode, perms};
 
 /// What the laboratory knows about a client.
 #[derive(Debug, Default)]
@@ -27,9 +28,6 @@ pub(super) struct TrackedClient {
     has_run: bool,
 }
 
-/// The parent of the registered instances.
-const SERVICE_PATH: &str = "/shop";
-
 impl EnsembleSystem {
     /// Performs a command that names a client, and perhaps a server.
     pub(super) fn perform_client_command(
@@ -38,7 +36,7 @@ impl EnsembleSystem {
         server: Option<usize>,
         command: &ResolvedCommand,
     ) -> Result<(), CommandError> {
-        let is_linked = server == Some(self.sandbox.server_of(client));
+        let is_linked = server == self.sandbox.server_of(client);
         match (command.verb, server) {
             ("restart", _) => self.sandbox.start_client(client),
             _ if !self.sandbox.is_running(client) => return Err("the client is down".into()),
@@ -98,11 +96,11 @@ impl EnsembleSystem {
         command: &ResolvedCommand,
     ) -> Result<(), CommandError> {
         server.into_iter().for_each(|server| self.sandbox.move_client(client, server));
-        let (verb, path) = (command.verb, command.path.clone());
+        let (verb, path) = (command.verb, &command.path);
         if path == DISPLAYED_ZNODE && !matches!(verb, "watch" | "list") {
-            return Err("x must exist for the whole run".into());
+            return Err("x has its own commands, and must exist for the whole run".into());
         }
-        let at = format!(" at {}", self.sandbox.server_of(client) + 1);
+        let at = server.map(|server| format!(" at server {}", server + 1)).unwrap_or_default();
         let (operation, request) = if let "write" | "write-if" = verb {
             let (version, suffix) = match verb {
                 "write" => (ANY_VERSION, at),
@@ -125,9 +123,13 @@ impl EnsembleSystem {
                 "sync-read" => format!("sync, read{at}"),
                 "linearizable" => "linearizable reads".to_owned(),
                 "register" | "discover" => format!("{verb}{at}"),
+                "login" => "log in".to_owned(),
+                "set" => format!("set {path} to {}", command.number),
+                "ephemeral" | "sequential" | "container" => format!("create {verb} {path}"),
+                "ttl" => format!("create {path} with TTL"),
                 _ => format!("{verb} {path}"),
             };
-            (self.begin_operation(client, text), self.build_request(client, verb, path)?)
+            (self.begin_operation(client, text), self.build_request(client, command)?)
         };
         let number = self.sandbox.send_request(client, request)?;
         self.clients[client].open_operations.insert(number, operation);
@@ -139,11 +141,11 @@ impl EnsembleSystem {
     fn build_request(
         &mut self,
         client: usize,
-        verb: &str,
-        path: String,
+        command: &ResolvedCommand,
     ) -> Result<Request, Violation> {
+        let (path, name, version) = (command.path.clone(), CLIENT_NAMES[client], ANY_VERSION);
         let read = Request::GetData { path: DISPLAYED_ZNODE.to_owned(), watch: None };
-        Ok(match verb {
+        Ok(match command.verb {
             "read" => read,
             "sync-read" => self
                 .sandbox
@@ -154,15 +156,32 @@ impl EnsembleSystem {
                 credentials: LINEARIZABLE_READS.into(),
             },
             "register" => {
-                self.sandbox
-                    .send_request(client, create_request(SERVICE_PATH, ZnodeMode::Persistent))?;
-                let id = &self.recorder.borrow().recording.members[self.servers + client].id;
-                create_request(&format!("{SERVICE_PATH}/{id}"), ZnodeMode::Ephemeral)
+                self.sandbox.send_request(
+                    client,
+                    create_request(DISPLAYED_SERVICE, ZnodeMode::Persistent),
+                )?;
+                create_request(&format!("{DISPLAYED_SERVICE}/{name}"), ZnodeMode::Ephemeral)
             }
-            "discover" => Request::Children { path: SERVICE_PATH.to_owned(), watch: None },
+            "discover" => Request::Children { path: DISPLAYED_SERVICE.to_owned(), watch: None },
             "create" => create_request(&path, ZnodeMode::Persistent),
             "ephemeral" => create_request(&path, ZnodeMode::Ephemeral),
-            "delete" => Request::Write(MultiWriteOp::Delete { path, version: ANY_VERSION }),
+            "sequential" => create_request(&path, ZnodeMode::PersistentSequential),
+            "container" => create_request(&path, ZnodeMode::Container),
+            "ttl" => create_request(&path, ZnodeMode::PersistentWithTtl(command.duration())),
+            "get" => Request::GetData { path, watch: None },
+            "set" => {
+                let data = Some(command.number.to_string().into());
+                Request::Write(MultiWriteOp::SetData { path, data, version })
+            }
+            "login" => Request::Auth {
+                scheme: "digest".to_owned(),
+                credentials: format!("{name}:password").into_bytes().into(),
+            },
+            "protect" => {
+                let own = Acl { perms: perms::ALL, id: AuthId::new("auth", "") };
+                Request::SetAcl { path, acl: [vec![own], Acl::read_only()].concat(), version }
+            }
+            "delete" => Request::Write(MultiWriteOp::Delete { path, version }),
             "list" => Request::Children { path, watch: None },
             _ => {
                 // A watcher's id may be used only once.
@@ -177,8 +196,12 @@ impl EnsembleSystem {
             return Err("the client holds the lock or waits for it".into());
         }
         let operation = self.begin_operation(client, "lock".to_owned());
-        let entry =
-            LockQueueEntry::new("/lock", NamingScheme::Curator, LockMode::Lock, operation as u128);
+        let entry = LockQueueEntry::new(
+            LOCK_PATH,
+            NamingScheme::Curator,
+            LockMode::Lock,
+            operation as u128,
+        );
         let recipe = self
             .sandbox
             .start_recipe(client, LockAttempt::new(entry, Default::default(), Acl::open()))?;
@@ -249,10 +272,7 @@ impl EnsembleSystem {
         let (outcome, text) = match update {
             RecipeUpdate::Held { token, .. } => {
                 self.clients[client].token = Some(token);
-                (
-                    ClientOutcome::Succeeded,
-                    format!("token {}", super::storage::format_fencing_token(token)),
-                )
+                (ClientOutcome::Succeeded, format!("token {}", format_zxid(token)))
             }
             RecipeUpdate::Lost(loss) | RecipeUpdate::Failed(loss) => {
                 self.clients[client].lock = None;
@@ -273,16 +293,24 @@ impl EnsembleSystem {
         let (is_read, is_discovery) =
             (request.contains("read at"), request.starts_with("discover"));
         let (outcome, text) = match result {
-            Ok(Reply::Data(data, _)) if is_read => {
-                let value = data.and_then(|data| str::from_utf8(&data).ok()?.parse().ok());
-                return recorder.complete_read(self.now, operation, value.unwrap_or(0));
+            Ok(Reply::Data(data, stat)) if is_read || request.starts_with("get") => {
+                let text = String::from_utf8_lossy(data.as_deref().unwrap_or_default());
+                if is_read {
+                    recorder.complete_read(self.now, operation, text.parse().unwrap_or(0));
+                    return recorder.record_timestamp(operation, stat.version as u64);
+                }
+                (ClientOutcome::Succeeded, format!("“{text}”"))
             }
             Ok(Reply::Children(names)) => {
                 let mut names: Vec<_> = names.iter().map(|name| name.to_string()).collect();
                 names.sort();
                 (ClientOutcome::Succeeded, comma_separated(names))
             }
+            Ok(Reply::Stat(_)) if request.starts_with("protect") => {
+                (ClientOutcome::Succeeded, "ok".to_owned())
+            }
             Ok(Reply::Stat(stat)) => {
+                recorder.record_timestamp(operation, stat.version as u64);
                 (ClientOutcome::Succeeded, format!("version {}", stat.version))
             }
             Ok(Reply::Exists(stat)) => (

@@ -8,7 +8,7 @@ const LOCKS_HEADING: &str = "Locks";
 const MEMBERSHIP_HEADING: &str = "Membership";
 const PATH: (&str, ArgumentType) = ("Path", ArgumentType::Path);
 
-const CLIENT_COMMANDS: [CommandDefinition; 16] = [
+const CLIENT_COMMANDS: [CommandDefinition; 23] = [
     WRITE,
     define_command(
         (REQUESTS_HEADING, "read", "Read"),
@@ -45,6 +45,27 @@ const CLIENT_COMMANDS: [CommandDefinition; 16] = [
         &[CLIENT, PATH],
         "Creates a znode that ends with the client's session.",
     ),
+    define_command(
+        (ZNODES_HEADING, "sequential", "Create sequential"),
+        &[CLIENT, PATH],
+        "Creates a persistent znode, and appends the parent's next number to its name.",
+    ),
+    define_command(
+        (ZNODES_HEADING, "container", "Create container"),
+        &[CLIENT, PATH],
+        "Creates a znode that the ensemble deletes after its last child.",
+    ),
+    define_command(
+        (ZNODES_HEADING, "ttl", "Create with TTL"),
+        &[CLIENT, PATH, ("Milliseconds", ArgumentType::Milliseconds)],
+        "Creates a znode that the ensemble deletes if it stays unchanged for this long.",
+    ),
+    define_command((ZNODES_HEADING, "get", "Get data"), &[CLIENT, PATH], "Reads a znode's data."),
+    define_command(
+        (ZNODES_HEADING, "set", "Set data"),
+        &[CLIENT, PATH, ("Value", ArgumentType::Number)],
+        "Replaces a znode's data.",
+    ),
     define_command((ZNODES_HEADING, "delete", "Delete"), &[CLIENT, PATH], "Deletes a znode."),
     define_command(
         (ZNODES_HEADING, "list", "List"),
@@ -55,6 +76,16 @@ const CLIENT_COMMANDS: [CommandDefinition; 16] = [
         (ZNODES_HEADING, "watch", "Watch"),
         &[CLIENT, PATH],
         "Asks to be told of the next change of a znode.",
+    ),
+    define_command(
+        (ZNODES_HEADING, "login", "Log in"),
+        &[CLIENT],
+        "The client logs in with a password, as the user of its own name.",
+    ),
+    define_command(
+        (ZNODES_HEADING, "protect", "Protect"),
+        &[CLIENT, PATH],
+        "Sets an ACL: the client's user may do everything, and anyone may read.",
     ),
     define_command((LOCKS_HEADING, "lock", "Lock"), &[CLIENT], "The client queues for the lock."),
     define_command(

@@ -7,7 +7,9 @@ use base::Time;
 use sim::sandbox::LATENCY;
 use sim_kit::view::{EntryProgress, LOG_ENTRIES_MAX, LogEntryView, MemberView};
 use sim_kit::{Event, TimedEventQueue};
-use trace::view::{MessageDescription, RoleCategory, RoleDescription, comma_separated};
+use trace::view::{
+    MessageDescription, RoleCategory, RoleDescription, comma_separated, format_zxid,
+};
 
 #[derive(Debug)]
 pub(super) struct ExternalStorageModel {
@@ -58,8 +60,8 @@ impl ExternalStorageModel {
         client: usize,
         token: Option<i64>,
     ) {
-        let request = token.map_or("store".to_owned(), |token| {
-            format!("store with {}", format_fencing_token(token))
+        let request = token.map_or("store without token".to_owned(), |token| {
+            format!("store with token {}", format_zxid(token))
         });
         let operation = self.recorder.borrow_mut().begin_operation(now, client, request);
         self.writes.push(
@@ -81,7 +83,7 @@ impl ExternalStorageModel {
         let (from, to, view, next) = match write.next {
             WriteStage::Leaves => {
                 let about = "A write to a service that knows nothing of locks.";
-                let token = comma_separated(write.token.map(format_fencing_token));
+                let token = comma_separated(write.token.map(format_zxid));
                 let view = MessageDescription::new("store", about).with(&[("token", &token)]);
                 (client, self.member, view, WriteStage::Arrives)
             }
@@ -119,24 +121,16 @@ impl ExternalStorageModel {
         let mut recorder = self.recorder.borrow_mut();
         let about = "A teaching model: it rejects a write whose token is below the highest seen.";
         let role = RoleDescription::new(RoleCategory::Normal, "storage", about).with(&[
-            ("highest token", &comma_separated(self.highest_token.map(format_fencing_token))),
+            ("highest token", &comma_separated(self.highest_token.map(format_zxid))),
             ("writes", &self.accepted.len()),
         ]);
         let entry = |(at, client): (usize, &usize)| {
             let text = format!("by {}", recorder.recording.members[*client].id);
-            LogEntryView { position: (at + 1).to_string(), text, progress: EntryProgress::Applied }
+            LogEntryView::new(at + 1, text, EntryProgress::Applied)
         };
         let hidden = self.accepted.len().saturating_sub(LOG_ENTRIES_MAX);
         let log = self.accepted.iter().enumerate().skip(hidden).map(entry).collect();
         let view = Box::new(MemberView { log, ..MemberView::new("storage", "S", Some(role)) });
         recorder.record_event(now, Event::State { member: self.member, view });
-    }
-}
-
-/// A fencing token, which is a zxid, in the form that the logs show.
-pub(super) fn format_fencing_token(token: i64) -> String {
-    match token >> 32 {
-        0 => token.to_string(),
-        epoch => format!("{epoch}:{}", token as u32),
     }
 }

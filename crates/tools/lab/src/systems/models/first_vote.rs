@@ -13,7 +13,7 @@ use trace::view::{MessageDescription, RoleCategory, RoleDescription, comma_separ
 pub(crate) const FIRST_VOTE: SystemDefinition = SystemDefinition {
     summary: SystemSummary {
         id: "first-vote",
-        title: "Majorities without ballots",
+        title: "First vote wins",
         about: "Each acceptor votes once, for the first value that it receives.",
         family: "vote",
         settings: &[define_setting("size", "Acceptors", [1, 3, 7])],

@@ -8,6 +8,7 @@ use crate::systems::{ROUND_TRIP, SERVER, SystemDefinition, define_command, defin
 use base::Time;
 use sim_kit::view::{EntryProgress, LogEntryView};
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 use trace::view::{MessageDescription, RoleCategory, RoleDescription};
 
 pub(crate) const PRIMARY_BACKUP: SystemDefinition = SystemDefinition {
@@ -28,6 +29,7 @@ pub(crate) const PRIMARY_BACKUP: SystemDefinition = SystemDefinition {
     ready: 0,
     round_trip: ROUND_TRIP,
     invariants: &[],
+    replicated_fields: &["x", "vote"],
     start: |settings, seed, recorder| {
         let (size, is_synchronous) = (settings["size"], settings["synchronous"] == 1);
         let logs = vec![Vec::new(); size as usize];
@@ -49,6 +51,7 @@ struct PrimaryBackupModel {
 
 impl PrimaryBackupModel {
     fn write(&mut self, environment: &mut ModelEnvironment, message: &ModelMessage) {
+        environment.assign_timestamp(message, Duration::ZERO);
         self.logs[self.primary].extend(&message.values);
         let is_backup = |server: &usize| *server != self.primary && !self.retired.contains(server);
         let backups: BTreeSet<usize> = (0..environment.servers).filter(is_backup).collect();
@@ -100,9 +103,9 @@ impl TeachingModel for PrimaryBackupModel {
             "write" => environment.reply(message, "refused", None),
             "read" => environment.reply(message, "value", Some(log.last().copied().unwrap_or(0))),
             "Replicate" if message.from == self.primary => {
-                // Ignore a copy of the log that arrives after a newer one. Values only grow, so the
-                // older copy has the lower last value.
-                if message.values.last() > log.last() {
+                // Ignore a copy of the log that arrives after a newer one.
+                let age = |log: &[u64]| log.last().map(|value| environment.timestamp_of(*value));
+                if age(&message.values) > age(log) {
                     log.clone_from(&message.values);
                 }
                 if self.is_synchronous {
@@ -139,10 +142,8 @@ impl TeachingModel for PrimaryBackupModel {
                 "It stores what the primary sends.",
             )
         };
-        let entry = |(value, at): (&u64, u32)| LogEntryView {
-            position: at.to_string(),
-            text: format!("x={value}"),
-            progress: EntryProgress::Applied,
+        let entry = |(value, at): (&u64, u32)| {
+            LogEntryView::new(at, format!("x={value}"), EntryProgress::Applied)
         };
         let log = &self.logs[server];
         (role.with(&[("x", log.last().unwrap_or(&0))]), log.iter().zip(1..).map(entry).collect())

@@ -1,15 +1,18 @@
 //! A teaching model of a register with read and write quorums, as in Dynamo without read repair.
 //!
-//! A request is coordinated by the server that the client sends it to. Values grow with time, so
-//! the value is also the timestamp, and the last writer wins.
+//! A request is coordinated by the server that the client sends it to. That server gives a write a
+//! timestamp from its own clock, and the write with the highest timestamp wins.
 
-use super::{ModelEnvironment, ModelMessage, READ, TeachingModel, WRITE};
+use super::{
+    ModelEnvironment, ModelMessage, READ, TIMESTAMPS_PER_MICROSECOND, TeachingModel, WRITE,
+};
 use crate::api::SystemSummary;
 use crate::command::ResolvedCommand;
 use crate::recording::CommandDefinition;
-use crate::systems::{SystemDefinition, define_setting};
+use crate::systems::{SystemDefinition, define_setting, faults};
 use sim_kit::view::LogEntryView;
 use std::collections::BTreeMap;
+use std::time::Duration;
 use trace::view::{MessageDescription, RoleCategory, RoleDescription};
 
 pub(crate) const QUORUMS: SystemDefinition = SystemDefinition {
@@ -29,8 +32,8 @@ pub(crate) const QUORUMS: SystemDefinition = SystemDefinition {
         if read.max(write) > size {
             return Err("The quorums R and W cannot exceed the number of replicas.".to_owned());
         }
-        let model =
-            QuorumRegisterModel { read, write, values: vec![0; size], answers: BTreeMap::new() };
+        let replicas = vec![Replica::default(); size];
+        let model = QuorumRegisterModel { read, write, replicas, answers: BTreeMap::new() };
         Ok(super::start(model, size as u64, seed, recorder))
     },
     ..super::PRIMARY_BACKUP
@@ -39,9 +42,17 @@ pub(crate) const QUORUMS: SystemDefinition = SystemDefinition {
 struct QuorumRegisterModel {
     read: usize,
     write: usize,
-    values: Vec<u64>,
+    replicas: Vec<Replica>,
     /// For each operation, the values of the replicas that have answered.
     answers: BTreeMap<usize, Vec<u64>>,
+}
+
+#[derive(Clone, Default)]
+struct Replica {
+    value: u64,
+    timestamp: u64,
+    /// How far its clock is ahead.
+    clock_error: Duration,
 }
 
 impl QuorumRegisterModel {
@@ -58,7 +69,8 @@ impl QuorumRegisterModel {
         match is_write {
             true if answers.len() == self.write => environment.reply(message, "done", None),
             false if answers.len() == self.read => {
-                environment.reply(message, "value", answers.iter().max().copied())
+                let newest = answers.iter().max_by_key(|value| environment.timestamp_of(**value));
+                environment.reply(message, "value", newest.copied());
             }
             true | false => {}
         }
@@ -67,7 +79,7 @@ impl QuorumRegisterModel {
 
 impl TeachingModel for QuorumRegisterModel {
     fn supported_commands(&self) -> &'static [CommandDefinition] {
-        &[WRITE, READ]
+        &[WRITE, READ, faults::ADVANCE_CLOCK]
     }
 
     fn execute_custom_command(
@@ -75,16 +87,25 @@ impl TeachingModel for QuorumRegisterModel {
         environment: &mut ModelEnvironment,
         command: &ResolvedCommand,
     ) -> bool {
-        environment.send_client_request(command)
+        let ("clock", &[server]) = (command.verb, &command.members[..]) else {
+            return environment.send_client_request(command);
+        };
+        self.replicas[server].clock_error += command.duration();
+        true
     }
 
     fn receive(&mut self, environment: &mut ModelEnvironment, message: &ModelMessage) {
         let (new, carried) =
             (MessageDescription::new, message.values.first().copied().unwrap_or(0));
-        if let "write" | "Put" = message.kind {
-            self.values[message.to] = carried.max(self.values[message.to]);
+        let replica = &mut self.replicas[message.to];
+        if message.kind == "write" {
+            environment.assign_timestamp(message, replica.clock_error);
         }
-        let own = self.values[message.to];
+        let timestamp = environment.timestamp_of(carried);
+        if matches!(message.kind, "write" | "Put") && timestamp > replica.timestamp {
+            (replica.value, replica.timestamp) = (carried, timestamp);
+        }
+        let own = replica.value;
         match message.kind {
             "write" | "read" => {
                 let view = match message.kind {
@@ -119,8 +140,10 @@ impl TeachingModel for QuorumRegisterModel {
         let role = RoleDescription::new(
             RoleCategory::Normal,
             "replica",
-            "It keeps the newest value that it has received.",
+            "It keeps the value with the highest timestamp that it has received.",
         );
-        (role.with(&[("x", &self.values[server])]), Vec::new())
+        let Replica { value, timestamp, .. } = &self.replicas[server];
+        let timestamp = format!("{} ms", timestamp / TIMESTAMPS_PER_MICROSECOND / 1_000);
+        (role.with(&[("x", value), ("timestamp", &timestamp)]), Vec::new())
     }
 }

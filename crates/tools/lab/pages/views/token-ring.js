@@ -1,0 +1,96 @@
+// Totem's rings in the cluster view: the way of each ring's token, and the token's fields.
+
+/** @import { Place } from "./cluster.js" */
+/** @import { LabelSpace, Scene } from "./scene.js" */
+import { h } from "../kit/view.js";
+import { kindOf } from "../run/format.js";
+import { countUntil } from "../run/search.js";
+import { arrowhead, highlight, textWidth } from "./scene.js";
+
+export const TOKEN = "Token";
+const TOKEN_FIELDS = ["ring", "seq", "aru", "retransmit"];
+/** A token is among this many of the last messages, or is lost. */
+const RECENT_MESSAGES = 200;
+const LINE = 13;
+
+/**
+ * @param {Scene} scene
+ * @param {Place[]} places
+ * @param {LabelSpace} space
+ */
+export function drawRings(scene, places, space) {
+  const { track, cursor } = scene;
+  const { members } = track.recording;
+  const indexOf = (/** @type {string} */ id) => members.findIndex((each) => each.id === id);
+  /** @type {Map<string, number[]>} */
+  const rings = new Map();
+  members.forEach((_, index) => {
+    const { tone, fields } = track.stateAt(index, cursor);
+    const { ring, members: ids } = Object.fromEntries(fields);
+    // A member that is forming a new ring has left its old one.
+    if (ring && tone !== "unsettled") rings.set(ring, ids.split(", ").map(indexOf));
+  });
+  return [...rings].flatMap(([ring, indexes]) => {
+    const points = indexes.flatMap((index) => places[index] ?? []);
+    if (points.length < 2) return [];
+    return {
+      edges: h("g", { class: "ring" }, edges(points)),
+      token: token(scene, ring, points, space),
+    };
+  });
+}
+
+/** @param {Place[]} points */
+function edges(points) {
+  return points.map((from, at) => {
+    const to = points[(at + 1) % points.length];
+    const angle = Math.atan2(to.y - from.y, to.x - from.x);
+    const back = to.radius + 7;
+    return [
+      h("line", { x1: from.x, y1: from.y, x2: to.x, y2: to.y }),
+      arrowhead(to.x - back * Math.cos(angle), to.y - back * Math.sin(angle), angle),
+    ];
+  });
+}
+
+/**
+ * The fields of the ring's token when it was last passed on, in the middle of the ring.
+ * @param {Scene} scene
+ * @param {string} ring
+ * @param {Place[]} points
+ * @param {LabelSpace} space
+ */
+function token(scene, ring, points, space) {
+  const { recording } = scene.track;
+  const count = countUntil(recording.messages, scene.cursor, ({ sent }) => sent);
+  const fieldsOf = (/** @type {{ content: number }} */ { content }) =>
+    Object.fromEntries(recording.contents[content].fields);
+  const message = recording.messages
+    .slice(Math.max(0, count - RECENT_MESSAGES), count)
+    .reverse()
+    .find((each) => kindOf(recording, each).name === TOKEN && fieldsOf(each).ring === ring);
+  if (!message) return null;
+  const [from, to] = [message.from, message.to].map((index) => recording.members[index].id);
+  const hasEnded = (message.ended ?? Infinity) <= scene.cursor;
+  const isLost = message.isLost && (hasEnded || scene.track.isDelayed(message));
+  const lines = [
+    isLost ? `Token to ${to} lost` : hasEnded ? `Token at ${to}` : `Token ${from} → ${to}`,
+    ...TOKEN_FIELDS.map((name) => `${name}: ${fieldsOf(message)[name]}`),
+  ];
+  const [x, y] = /** @type {const} */ (["x", "y"]).map(
+    (axis) => points.reduce((sum, point) => sum + point[axis], 0) / points.length,
+  );
+  const width = 8 + Math.max(...lines.map((text) => textWidth(text, 10.5)));
+  const height = LINE * lines.length + 6;
+  space.reserve({ x, y, width, height });
+  return h(
+    "g",
+    {
+      class: "token",
+      transform: `translate(${x - width / 2} ${y - height / 2})`,
+      ...highlight(scene, "token"),
+    },
+    h("rect", { width, height, rx: 6 }),
+    lines.map((text, at) => h("text", { x: 6, y: LINE * (at + 1) }, text)),
+  );
+}
