@@ -5,8 +5,8 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-const DIRECTORIES = ["console", "web"].map((crate) =>
-  fileURLToPath(new URL(`../../../../crates/service/${crate}/pages`, import.meta.url)),
+const DIRECTORIES = ["tools/console", "service/web"].map((crate) =>
+  fileURLToPath(new URL(`../../../../crates/${crate}/pages`, import.meta.url)),
 );
 
 /**
