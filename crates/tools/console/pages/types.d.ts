@@ -13,7 +13,7 @@ export type Calls = {
   largest: [ZnodePathRequest, LargestSubtrees];
   search: [SearchRequest, SearchResults];
   export: [ZnodePathRequest, ExportedSubtree];
-  planImport: [ImportRequest, ImportSummary];
+  planImport: [ImportRequest, ImportPreview];
   import: [ImportRequest, ImportSummary];
   copy: [CopyTree, ImportSummary];
   create: [CreateZnode, Stat];
@@ -257,7 +257,11 @@ ephemeralOwner: string | null, dataLength: number, numChildren: number, };
 /**
  * A znode.
  */
-export type Znode = { stat: Stat, value: DisplayValue, acl: Array<Acl>, };
+export type Znode = { stat: Stat, value: DisplayValue,
+/**
+ * Whether the data is null. `value` is then empty.
+ */
+isNull: boolean, acl: Array<Acl>, };
 
 /**
  * The data of a znode or key.
@@ -295,7 +299,7 @@ export type ListChildren = { path: string,
  */
 after: string | null,
 /**
- * Lists only names that contain this text, ignoring case.
+ * Lists only names that contain this text, as stored or percent-decoded, ignoring case.
  */
 filter: string, };
 
@@ -319,7 +323,11 @@ next: string | null, };
 /**
  * A child. The numbers are `null` if the user may not read it.
  */
-export type Child = { name: string, numChildren: number | null, dataLength: number | null, isEphemeral: boolean, };
+export type Child = { name: string, numChildren: number | null, dataLength: number | null,
+/**
+ * Whether its data is null, and not just empty.
+ */
+isNull: boolean, isEphemeral: boolean, };
 
 /**
  * The size of a subtree.
@@ -408,7 +416,40 @@ export type ImportRequest = { path: string, file: string,
 /**
  * Whether to replace the values of existing znodes. Their ACLs never change.
  */
-overwrite: boolean, };
+overwrite: boolean,
+/**
+ * The preview's fingerprint. If it is given, the import fails with a conflict unless it
+ * would do what the preview showed.
+ */
+fingerprint: string | null, };
+
+/**
+ * What an import would do. If the import would be refused, its preview fails in the same way.
+ */
+export type ImportPreview = {
+/**
+ * Every znode of the file, sorted by action and then by path.
+ */
+znodes: Array<PreviewedZnode>, fingerprint: string, created: number, changed: number, unchanged: number,
+/**
+ * The number of existing znodes whose value differs but is kept, because `overwrite` is
+ * off.
+ */
+kept: number, };
+
+/**
+ * A znode at the destination of an import.
+ */
+export type PreviewedZnode = { path: string, action: ImportAction,
+/**
+ * Whether it exists as an ephemeral znode. It remains one, and ends with its session.
+ */
+isEphemeral: boolean, };
+
+/**
+ * What an import does to a znode.
+ */
+export type ImportAction = "overwrite" | "keep" | "create" | "unchanged";
 
 /**
  * What an import or a copy has done, or would do.
@@ -512,12 +553,12 @@ export type Watch = { path: string,
 kind: string, };
 
 /**
- * The parents of ephemeral sequential znodes, sorted by their number of contenders, highest
- * first.
+ * The parents of ephemeral znodes whose names follow a known recipe, sorted by their number of
+ * contenders, highest first.
  */
 export type Locks = {
 /**
- * Each lock lists only its holders and its first waiter.
+ * Each lock lists only the first of its waiters.
  */
 locks: Array<Lock>, total: number, hints: Array<string>, };
 
@@ -526,9 +567,9 @@ locks: Array<Lock>, total: number, hints: Array<string>, };
  */
 export type Lock = { path: string, kind: LockKind,
 /**
- * The number of holders and waiters.
+ * The number of contenders. Those that are neither holders nor waiters are uncertain.
  */
-total: number,
+total: number, holders: number, waiters: number,
 /**
  * The first 100, in the order of the queue.
  */
@@ -548,13 +589,21 @@ export type Contender = {
  */
 name: string, isHolder: boolean,
 /**
+ * Whether the names do not tell if it holds or waits. `isHolder` is then false.
+ */
+isUncertain: boolean,
+/**
  * Whether it wants a read lock.
  */
 isShared: boolean,
 /**
  * When it joined the queue. Servers do not record when a waiter became the holder.
  */
-since: number, session: string, client: string | null,
+since: number,
+/**
+ * `0x0` if its znode is persistent.
+ */
+session: string, client: string | null,
 /**
  * The first bytes of the znode's data, where clients store their own name.
  */
@@ -654,7 +703,7 @@ export type ServiceDetail = { overrides: OperatorOverrides, instances: Array<Ins
 /**
  * An instance of a service.
  */
-export type Instance = { host: string, id: string, address: string, tags: Array<string>,
+export type Instance = { host: string, id: string, address: string, tags: Array<string>, meta: { [key in string]?: string },
 /**
  * The worst status of its checks and its host's checks.
  */
@@ -752,7 +801,7 @@ ownAgent: number | null, };
 /**
  * A host with its instances and checks.
  */
-export type HostDetail = { host: Host, instances: Array<HostedInstance>, checks: Array<Check>, };
+export type HostDetail = { host: Host, meta: { [key in string]?: string }, instances: Array<HostedInstance>, checks: Array<Check>, };
 
 /**
  * An instance on a host.

@@ -51,7 +51,7 @@ macro_rules! with_calls {
             reads "largest" tree::largest_subtrees(ZnodePathRequest) -> LargestSubtrees,
             reads "search" tree::search(SearchRequest) -> SearchResults,
             reads "export" tree::export(ZnodePathRequest) -> ExportedSubtree,
-            reads "planImport" tree::plan_import(ImportRequest) -> ImportSummary,
+            reads "planImport" tree::plan_import(ImportRequest) -> ImportPreview,
             writes "import" tree::import(ImportRequest) -> ImportSummary,
             writes "copy" tree::copy(CopyTree) -> ImportSummary,
             writes "create" tree::create(CreateZnode) -> Stat,

@@ -17,6 +17,7 @@ mod api;
 mod access;
 mod ensemble;
 mod failure;
+mod names;
 mod registry;
 mod routes;
 mod servers;
@@ -96,6 +97,7 @@ pub fn fuzz_all_parsers(bytes: &[u8]) {
     ensemble::fuzz_parsers(&text);
     sessions::fuzz_parsers(&text);
     drop(tree::parse_file(&text));
+    names::contains(&text, "text");
     let value = api::tree::DisplayValue::from_stored(bytes);
     assert!(value.is_gzip || value.into_bytes().is_ok_and(|stored| stored == bytes));
 }

@@ -69,6 +69,7 @@ pub(crate) async fn service_detail(
             id,
             address: string_or_empty(&why["Address"]),
             tags: array_items(&entry["Service"]["Tags"]).map(string_or_empty).collect(),
+            meta: agent_json::parse_meta(&entry["Service"]["Meta"]),
             status: worst_status(&checks),
             is_offered: why["Offered"] == true,
             standing: string_or_empty(&why["Standing"]),
@@ -126,7 +127,8 @@ pub(crate) async fn host_detail(caller: &Caller<'_>, wanted: NameAtAgent) -> Res
         &gossip_states(client).await?,
         &agent_index_by_host(caller).await,
     );
-    Ok(HostDetail { host, instances: services.map(instance).collect(), checks })
+    let meta = agent_json::parse_meta(&node["Node"]["Meta"]);
+    Ok(HostDetail { host, meta, instances: services.map(instance).collect(), checks })
 }
 
 pub(crate) async fn set_maintenance(

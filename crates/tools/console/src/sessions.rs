@@ -3,6 +3,7 @@
 //! Four-letter words ignore ACLs, so they can report paths that the user may not see. The console
 //! therefore shows such a path only if the user's own session may list all of the path's ancestors.
 
+mod lock_queue;
 mod locks;
 mod session_list;
 

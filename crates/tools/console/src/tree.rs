@@ -1,15 +1,17 @@
 //! Reads and changes single znodes.
 
 mod delete;
+mod export;
+mod import;
 mod listing;
 mod search;
-mod transfer;
 mod walk;
 
 pub(crate) use delete::delete_subtree;
+pub(crate) use export::{export, parse_file};
+pub(crate) use import::{copy, import, plan_import};
 pub(crate) use listing::{ChildrenPager, largest_subtrees, list_children_page};
 pub(crate) use search::{PausedSearches, search};
-pub(crate) use transfer::{copy, export, import, parse_file, plan_import};
 
 use crate::access::Caller;
 use crate::api::access::FailureKind;
@@ -31,10 +33,11 @@ pub(crate) async fn read_znode(
     ZnodePathRequest { path }: ZnodePathRequest,
 ) -> Result<Znode> {
     let client = caller.client().await?;
-    let (data, acl) = (client.get(&path), client.acl(&path));
+    let (data, acl) = (client.get_or_null(&path), client.acl(&path));
     let ((data, stat), (acl, _)) =
         (data.await.map_err(failure_at_path(&path))?, acl.await.map_err(failure_at_path(&path))?);
-    Ok(Znode { stat: stat.into(), value: DisplayValue::from_stored(&data), acl: to_api_acl(acl) })
+    let value = DisplayValue::from_stored(data.as_deref().unwrap_or_default());
+    Ok(Znode { stat: stat.into(), value, is_null: data.is_none(), acl: to_api_acl(acl) })
 }
 
 pub(crate) async fn subtree_size(

@@ -3,6 +3,7 @@
 
 use super::tree::DisplayValue;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 types! {
     /// Names an agent by its index in `About.agents`.
@@ -55,6 +56,7 @@ types! {
         id: String,
         address: String,
         tags: Vec<String>,
+        meta: BTreeMap<String, String>,
         /// The worst status of its checks and its host's checks.
         status: CheckStatus,
         is_offered: bool,
@@ -151,6 +153,7 @@ types! {
     #[derive(Serialize)]
     struct HostDetail {
         host: Host,
+        meta: BTreeMap<String, String>,
         instances: Vec<HostedInstance>,
         checks: Vec<Check>,
     }

@@ -60,11 +60,11 @@ types! {
         kind: String,
     }
 
-    /// The parents of ephemeral sequential znodes, sorted by their number of contenders, highest
-    /// first.
+    /// The parents of ephemeral znodes whose names follow a known recipe, sorted by their number of
+    /// contenders, highest first.
     #[derive(Serialize)]
     struct Locks {
-        /// Each lock lists only its holders and its first waiter.
+        /// Each lock lists only the first of its waiters.
         locks: Vec<Lock>,
         total: usize,
         hints: Vec<String>,
@@ -75,8 +75,10 @@ types! {
     struct Lock {
         path: String,
         kind: LockKind,
-        /// The number of holders and waiters.
+        /// The number of contenders. Those that are neither holders nor waiters are uncertain.
         total: usize,
+        holders: usize,
+        waiters: usize,
         /// The first 100, in the order of the queue.
         contenders: Vec<Contender>,
     }
@@ -87,9 +89,9 @@ types! {
         Lock,
         ReadWriteLock,
         Election,
-        /// All contenders are shown as holders, because the limit is known only to the clients.
+        /// The leases of a semaphore. Its waiters queue at a separate lock.
         Semaphore,
-        /// The names match no known recipe. The first contender is shown as the holder.
+        /// No name follows a known recipe, so there are no contenders.
         Unknown,
     }
 
@@ -99,10 +101,13 @@ types! {
         /// The name of its znode.
         name: String,
         is_holder: bool,
+        /// Whether the names do not tell if it holds or waits. `isHolder` is then false.
+        is_uncertain: bool,
         /// Whether it wants a read lock.
         is_shared: bool,
         /// When it joined the queue. Servers do not record when a waiter became the holder.
         since: i64,
+        /// `0x0` if its znode is persistent.
         session: String,
         client: Option<String>,
         /// The first bytes of the znode's data, where clients store their own name.

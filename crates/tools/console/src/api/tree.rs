@@ -31,6 +31,8 @@ types! {
     struct Znode {
         stat: Stat,
         value: DisplayValue,
+        /// Whether the data is null. `value` is then empty.
+        is_null: bool,
         acl: Vec<Acl>,
     }
 
@@ -54,7 +56,7 @@ types! {
     }
 
     /// An entry of an ACL.
-    #[derive(Serialize, Deserialize)]
+    #[derive(Hash, Serialize, Deserialize)]
     struct Acl {
         scheme: String,
         id: String,
@@ -68,7 +70,7 @@ types! {
         path: String,
         /// The previous page's `next`.
         after: Option<String>,
-        /// Lists only names that contain this text, ignoring case.
+        /// Lists only names that contain this text, as stored or percent-decoded, ignoring case.
         filter: String,
     }
 
@@ -90,6 +92,8 @@ types! {
         name: String,
         num_children: Option<i32>,
         data_length: Option<i32>,
+        /// Whether its data is null, and not just empty.
+        is_null: bool,
         is_ephemeral: bool,
     }
 
@@ -166,6 +170,38 @@ types! {
         file: String,
         /// Whether to replace the values of existing znodes. Their ACLs never change.
         overwrite: bool,
+        /// The preview's fingerprint. If it is given, the import fails with a conflict unless it
+        /// would do what the preview showed.
+        fingerprint: Option<String>,
+    }
+
+    /// What an import would do. If the import would be refused, its preview fails in the same way.
+    #[derive(Serialize)]
+    struct ImportPreview {
+        #[serde(flatten)]
+        counts: ImportSummary,
+        /// Every znode of the file, sorted by action and then by path.
+        znodes: Vec<PreviewedZnode>,
+        fingerprint: String,
+    }
+
+    /// A znode at the destination of an import.
+    #[derive(Serialize)]
+    struct PreviewedZnode {
+        path: String,
+        action: ImportAction,
+        /// Whether it exists as an ephemeral znode. It remains one, and ends with its session.
+        is_ephemeral: bool,
+    }
+
+    /// What an import does to a znode.
+    #[derive(Copy, Eq, PartialOrd, Ord, Hash, Serialize)]
+    enum ImportAction {
+        Overwrite,
+        /// The value differs, but `overwrite` is off.
+        Keep,
+        Create,
+        Unchanged,
     }
 
     /// What an import or a copy has done, or would do.

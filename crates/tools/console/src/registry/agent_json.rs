@@ -5,6 +5,7 @@ use crate::api::registry::{
     Check, CheckStatus, OperatorOverride, OperatorOverrides, ServiceSummary, Weights,
 };
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 pub(crate) fn string_or_empty(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
@@ -30,6 +31,11 @@ pub(super) fn parse_service_summary(service: &Value) -> ServiceSummary {
         overrides: number_or_default(&service["Notes"]),
         has_conflict: service["HasConflict"] == true,
     }
+}
+
+pub(super) fn parse_meta(meta: &Value) -> BTreeMap<String, String> {
+    let entries = meta.as_object().into_iter().flatten();
+    entries.map(|(key, value)| (key.clone(), string_or_empty(value))).collect()
 }
 
 pub(super) fn parse_checks(checks: &Value) -> Vec<Check> {

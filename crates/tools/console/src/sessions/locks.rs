@@ -1,5 +1,6 @@
-//! Recognizes locks and elections by the names of their ephemeral sequential znodes.
+//! Lists locks and elections, with the sessions of their contenders.
 
+use super::lock_queue::{ContenderState, LockQueue, is_contender};
 use super::session_list::{SessionList, SessionListCache};
 use super::{PAGE_ROWS, parent, readable_parents, strip_chroot};
 use crate::access::Caller;
@@ -10,7 +11,6 @@ use crate::tree::{ChildrenPager, child_path, format_hex_id};
 use client_core::LockQueueEntry;
 use quorate_client::{Client, Error};
 use std::collections::BTreeMap;
-use wire::split_sequential;
 
 pub(crate) async fn list_locks(
     caller: &Caller<'_>,
@@ -18,18 +18,18 @@ pub(crate) async fn list_locks(
 ) -> Result<Locks> {
     let (session_list, text) = (SessionListCache::get(caller).await?, text.to_lowercase());
     let mut queues: BTreeMap<&str, Vec<String>> = BTreeMap::new();
-    for path in
-        session_list.ephemerals.values().flatten().filter(|path| sequence_number(path).is_some())
-    {
+    for path in session_list.ephemerals.values().flatten() {
         let name = path.rsplit('/').next().unwrap_or_default();
-        queues.entry(parent(path)).or_default().push(name.to_owned());
+        if is_contender(name) {
+            queues.entry(parent(path)).or_default().push(name.to_owned());
+        }
     }
     let readable = readable_parents(caller, &Vec::from_iter(queues.keys().copied())).await?;
     let queues =
         queues.into_iter().filter_map(|(path, names)| Some((strip_chroot(caller, path)?, names)));
     let queues = queues.filter(|(path, _)| readable.contains(parent(path)));
     let mut queues: Vec<_> =
-        queues.filter(|(path, _)| path.to_lowercase().contains(&text)).collect();
+        queues.filter(|(path, _)| crate::names::contains(path, &text)).collect();
     queues.sort_by_key(|(_, names)| std::cmp::Reverse(names.len()));
     let (client, mut total, mut locks) = (caller.client().await?, queues.len(), Vec::new());
     let shown = queues.into_iter().skip(offset).take(PAGE_ROWS);
@@ -52,8 +52,7 @@ pub(crate) async fn list_locks(
                 result => names = result.map_err(failure_at_path(&path))?,
             }
         }
-        descriptions
-            .push(describe_lock(&client, &session_list, path, names, |holders| holders + 1));
+        descriptions.push(describe_lock(&client, &session_list, path, names, 1));
     }
     for description in descriptions {
         match description.await? {
@@ -80,67 +79,66 @@ pub(crate) async fn lock_detail(
     while !pager.is_done {
         names.extend(pager.next_batch(&client).await?);
     }
-    describe_lock(&client, &session_list, path, names, |_| PAGE_ROWS).await
+    describe_lock(&client, &session_list, path, names, PAGE_ROWS).await
 }
 
-/// Describes a lock and its contenders. The requests are sent immediately, before the future is
-/// polled. `shown` takes the number of holders and returns how many contenders to list.
+/// Describes a lock, with at most `waiters_max` of its waiters. The requests are sent immediately,
+/// before the future is polled.
 fn describe_lock<'a>(
     client: &Client,
     session_list: &'a SessionList,
     path: String,
-    mut names: Vec<String>,
-    shown: fn(usize) -> usize,
+    names: Vec<String>,
+    waiters_max: usize,
 ) -> impl Future<Output = Result<Lock>> + use<'a> {
-    names.retain(|name| sequence_number(name).is_some());
-    names.sort_by_cached_key(|name| sequence_number(name));
-    let (kind, total) = (infer_lock_kind(&names), names.len());
-    let holders = if kind == LockKind::Semaphore { total } else { LockQueueEntry::holders(&names) };
-    names.truncate(shown(holders).min(PAGE_ROWS));
-    let calls: Vec<_> = names.iter().map(|name| client.get(&child_path(&path, name))).collect();
+    let queue = LockQueue::new(names);
+    let (kind, total) = (queue.kind, queue.contenders.len());
+    let (mut holders, mut waiters) =
+        (queue.count(ContenderState::Holder), queue.count(ContenderState::Waiter));
+    // A client that waits for a lease holds the semaphore's internal lock meanwhile.
+    let inner_lock = (kind == LockKind::Semaphore && holders < total)
+        .then(|| client.exists(&child_path(parent(&path), "locks")));
+    let mut places = 0..waiters_max;
+    let shown = (queue.contenders.into_iter())
+        .filter(|(_, state)| *state != ContenderState::Waiter || places.next().is_some());
+    let read = |(name, state): (String, _)| (client.get(&child_path(&path, &name)), name, state);
+    let reads = Vec::from_iter(shown.take(PAGE_ROWS).map(read));
     async move {
-        let mut contenders = Vec::new();
-        for (place, (name, call)) in names.into_iter().zip(calls).enumerate() {
-            let (data, stat) = match call.await {
+        let has_only_holders = match inner_lock {
+            Some(read) => read.await.is_ok_and(|it| it.is_none_or(|it| it.num_children == 0)),
+            None => false,
+        };
+        holders = if has_only_holders { total } else { holders };
+        let (mut contenders, mut writer) = (Vec::new(), None);
+        for (read, name, mut state) in reads {
+            let (data, stat) = match read.await {
                 // Skip a contender that is unreadable or has just left. The others keep their
-                // places, so a waiter is not shown as the holder.
+                // states, so a waiter is not shown as the holder.
                 Err(Error::NoNode | Error::NoAuth) => continue,
                 result => result.map_err(failure_at_path(&path))?,
             };
+            let session = stat.ephemeral_owner;
+            if state == ContenderState::Holder && name.contains("__WRIT__") {
+                writer = Some(session);
+            }
+            // Curator grants the read lock to the thread that has the write lock.
+            let is_own_reader = writer == Some(session) && name.contains("__READ__");
+            if is_own_reader && state == ContenderState::Waiter {
+                (state, waiters) = (ContenderState::Uncertain, waiters - 1);
+            }
             contenders.push(Contender {
-                is_holder: place < holders,
+                is_holder: state == ContenderState::Holder || has_only_holders,
+                is_uncertain: state == ContenderState::Uncertain && !has_only_holders,
                 is_shared: LockQueueEntry::is_reader(&name),
                 name,
                 since: stat.ctime,
-                session: format_hex_id(stat.ephemeral_owner),
-                client: session_list
-                    .sessions
-                    .get(&stat.ephemeral_owner)
-                    .and_then(|it| it.client.clone()),
+                session: format_hex_id(session),
+                client: session_list.sessions.get(&session).and_then(|it| it.client.clone()),
                 label: String::from_utf8_lossy(&data[..data.len().min(LABEL_BYTES)]).into_owned(),
             });
         }
-        Ok(Lock { path, kind, total, contenders })
+        Ok(Lock { path, kind, total, holders, waiters, contenders })
     }
-}
-
-/// Infers the recipe from substrings of the names. Curator, kazoo and Quorate's recipes use these
-/// substrings.
-fn infer_lock_kind(names: &[String]) -> LockKind {
-    let has = |mark: &str| names.iter().any(|name| name.contains(mark));
-    match () {
-        () if has("__WRIT__") || names.iter().any(|it| LockQueueEntry::is_reader(it)) => {
-            LockKind::ReadWriteLock
-        }
-        () if has("lock-") || has("__lock__") => LockKind::Lock,
-        () if has("latch-") => LockKind::Election,
-        () if has("lease-") => LockKind::Semaphore,
-        () => LockKind::Unknown,
-    }
-}
-
-fn sequence_number(name: &str) -> Option<i32> {
-    split_sequential(name).map(|(_, number)| number)
 }
 
 /// When it lists all locks, the console rereads a lock's queue from the tree only if the lock has

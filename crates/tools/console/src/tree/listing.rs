@@ -103,7 +103,7 @@ pub(crate) async fn list_children_page(
         let names = pager.next_batch(&client).await?;
         let is_new = |name: &str| !pager.is_sorted || sorted_after.is_none_or(|it| name > it);
         let matches = names.iter().enumerate().filter(|(_, name)| {
-            is_new(name) && (filter.is_empty() || name.to_lowercase().contains(&filter))
+            is_new(name) && (filter.is_empty() || crate::names::contains(name, &filter))
         });
         let mut end = names.len();
         for (index, name) in matches.take(PAGE_SIZE - shown.len()) {
@@ -119,12 +119,22 @@ pub(crate) async fn list_children_page(
         }
     };
     let is_sorted = pager.is_sorted || total == 0;
-    Ok(ChildrenPage {
-        children: stat_children(&client, &path, shown).await?,
-        total,
-        is_sorted,
-        next,
-    })
+    let mut children = stat_children(&client, &path, shown).await?;
+    mark_null_values(&client, &path, &mut children).await?;
+    Ok(ChildrenPage { children, total, is_sorted, next })
+}
+
+/// Reads the children that have no bytes, because a stat does not tell null data from empty data.
+async fn mark_null_values(client: &Client, parent: &str, children: &mut [Child]) -> Result<()> {
+    let empty = children.iter_mut().filter(|child| child.data_length == Some(0));
+    let reads = empty.map(|child| (client.get_or_null(&child_path(parent, &child.name)), child));
+    for (read, child) in Vec::from_iter(reads) {
+        match read.await {
+            Err(Error::NoNode | Error::NoAuth) => {}
+            result => child.is_null = result.map_err(failure_at_path(parent))?.0.is_none(),
+        }
+    }
+    Ok(())
 }
 
 /// Omits children that were deleted since the listing.
@@ -141,6 +151,7 @@ async fn stat_children(client: &Client, parent: &str, names: Vec<String>) -> Res
             name,
             num_children: stat.map(|stat| stat.num_children),
             data_length: stat.map(|stat| stat.data_length),
+            is_null: false,
             is_ephemeral: stat.is_some_and(|stat| stat.ephemeral_owner != 0),
         });
     }

@@ -75,7 +75,7 @@ pub(crate) async fn search(caller: &Caller<'_>, wanted: SearchRequest) -> Result
             results.visited += 1;
             let excerpt = data.and_then(|data| match_excerpt(&data, &text));
             let name = path.rsplit('/').next().unwrap_or_default();
-            if excerpt.is_some() || in_names && name.to_lowercase().contains(&text) {
+            if excerpt.is_some() || in_names && crate::names::contains(name, &text) {
                 results.matches.push(SearchMatch { path, excerpt });
             }
         }

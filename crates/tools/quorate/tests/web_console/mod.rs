@@ -3,6 +3,8 @@
 
 mod access;
 mod ensemble;
+mod import;
+mod locks;
 mod tree;
 
 use crate::site::WebProcess;

@@ -129,8 +129,27 @@ fn a_subtree_survives_export_import_and_copy() {
     assert_eq!(console.failure("copy", json!({ "from": "/a", "to": "/i" })), "conflict");
     console.ok("copy", json!({ "from": "/a", "to": "/a/b/inner" }));
     for path in ["/i", "/a/b/inner"] {
-        assert!(export(path)["file"] == file, "{path}");
+        let moved = file.replace(r#""source": "/a""#, &format!(r#""source": "{path}""#));
+        assert!(moved != file && export(path)["file"] == moved, "{path}");
         assert_eq!(console.run(client.get_or_null(path)).0, None);
     }
     assert!(!export("/")["file"].as_str().unwrap().contains("zookeeper"));
+}
+
+#[test]
+fn null_differs_from_empty_and_names_match_decoded() {
+    let server = Server::start().unwrap();
+    let console = Console::start(server.address(), &[]);
+    console.run(console.client.create("/a", "text"));
+    console.run(console.client.create("/a/empty", ""));
+    console.run(console.client.create("/a/null%3A1", "").null_data());
+    for (path, is_null) in [("/a", false), ("/a/empty", false), ("/a/null%3A1", true)] {
+        assert_eq!(console.ok("node", json!({ "path": path }))["isNull"], is_null, "{path}");
+    }
+    let listing = console.ok("children", json!({ "path": "/a", "filter": "" }));
+    assert_eq!(column(&listing["children"], "isNull"), json!([false, true]));
+
+    assert_eq!(all_pages(&console, "/a", "L:1"), ["null%3A1"]);
+    let search = json!({ "path": "/a", "text": "l:1", "inNames": true, "inValues": false });
+    console.until("search", search, |it| column(&it["matches"], "path") == json!(["/a/null%3A1"]));
 }

@@ -93,10 +93,11 @@ export function ImportDialog({ open }) {
     if (!chosen) return;
     if (!isPlanned) {
       const file = await chosen.text();
-      const plan = await call("planImport", { path, file, overwrite });
+      const plan = await call("planImport", { path, file, overwrite, fingerprint: null });
       return setPlanned({ path, overwrite, chosen, file, plan });
     }
-    const { created, changed } = await call("import", { path, file: planned.file, overwrite });
+    const request = { path, file: planned.file, overwrite, fingerprint: null };
+    const { created, changed } = await call("import", request);
     if (isOpen()) go(links.znode(path));
     return `Created ${counted(created, "znode")} and changed ${number(changed)} in ${path}.`;
   }
