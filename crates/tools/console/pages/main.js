@@ -96,11 +96,7 @@ function Message({ message }) {
     const timer = setTimeout(() => update({ message: null }), MESSAGE_MS);
     return () => clearTimeout(timer);
   }, [message]);
-  return h(
-    "div",
-    { class: "message", role: "status" },
-    message && h("p", null, message.text.replace(/(\S{60})\S{20,}/g, "$1…")),
-  );
+  return h("div", { class: "message", role: "status" }, message && h("p", null, message.text));
 }
 
 preloadView(currentRoute().view);

@@ -8,6 +8,7 @@ import { Operator } from "./operator.js";
 import { access } from "./scenarios/access.js";
 import { ensemble } from "./scenarios/ensemble.js";
 import { java } from "./scenarios/java.js";
+import { layout } from "./scenarios/layout.js";
 import { registry } from "./scenarios/registry.js";
 import { sessions } from "./scenarios/sessions.js";
 import { top } from "./scenarios/top.js";
@@ -20,7 +21,7 @@ import { tree } from "./scenarios/tree.js";
  * @typedef {(fixture: Fixture, visit: Visit) => Promise<void>} Scenario
  */
 
-const SCENARIOS = [ensemble, java, tree, sessions, top, registry, transactions, access];
+const SCENARIOS = [ensemble, java, tree, sessions, top, registry, transactions, access, layout];
 
 const [binary, ...names] = process.argv.slice(2);
 const selected = SCENARIOS.filter(({ name }) => names.length === 0 || names.includes(name));

@@ -5,12 +5,14 @@ import { launchChromium } from "../../src/chromium.js";
 import { requireUsage } from "../../src/script.js";
 import { startDemo } from "./fixtures/console.js";
 import { Fixture } from "./fixtures/processes.js";
+import { createProviders, PROVIDERS, providerName } from "./fixtures/samples.js";
 import { Operator } from "./operator.js";
 
 const [binary, directory, ...names] = process.argv.slice(2);
 requireUsage(directory, "console/screenshots QUORATE DIRECTORY [NAME...]");
 
 const { url, ensemble, worker } = await startDemo(new Fixture(binary));
+await createProviders(worker);
 const browser = await launchChromium();
 const operator = await Operator.start(browser, url);
 const { page } = operator;
@@ -42,6 +44,7 @@ await save("tree-json", "tree/app/config");
 await save("tree-binary", "tree/app/certificate");
 await save("tree-gzip", "tree/app/routes.gz");
 await save("tree-pages", "tree/queue");
+await save("tree-dubbo", `tree${PROVIDERS}/${providerName(1)}`);
 await save("tree-denied", "tree/secrets");
 await save("tree-search", "tree", async () => {
   await operator.tab("Search").click();
@@ -62,7 +65,14 @@ await save("tree-diff", "tree/app/motd", () =>
 await save("tree-acl", "tree/app", press("Edit ACL"));
 await save("tree-create", "tree/app", press("Create child"));
 await save("tree-copy", "tree/app", press("Copy"));
-await save("tree-import", "tree/app", press("Import"));
+await save("tree-import", "tree/app", async () => {
+  const text = (await operator.download("Export")).toString().replace("Sunday", "Monday");
+  const file = { name: "app.json", mimeType: "application/json", buffer: Buffer.from(text) };
+  await operator.button("Import").click();
+  await operator.dialog.getByLabel("Exported file").setInputFiles(file);
+  await operator.button("Preview").click();
+  await operator.table("Preview").waitFor();
+});
 await save("tree-delete", "tree/queue", press("Delete"));
 await save("sessions", "sessions");
 await save("session", `sessions/0x${worker.id}`);

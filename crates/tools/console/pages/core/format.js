@@ -49,3 +49,18 @@ export function dateTime(at) {
 
 /** @param {string} text */
 export const capitalized = (text) => text.charAt(0).toUpperCase() + text.slice(1);
+
+/**
+ * A name or path without its percent-encoding. A name stays as it is if it is not valid
+ * percent-encoding, or would get invisible characters.
+ * @param {string} path
+ */
+export const decoded = (path) =>
+  path.replace(/[^/]+/g, (name) => {
+    try {
+      const text = decodeURIComponent(name);
+      return /\p{C}/u.test(text) ? name : text;
+    } catch {
+      return name;
+    }
+  });

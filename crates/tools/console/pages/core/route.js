@@ -1,6 +1,6 @@
 // Routes in the URL's fragment, such as `#/tree/a/b` and `#/registry/services/web?agent=1`.
 
-import { useState } from "../kit/view.js";
+import { useLayoutEffect, useState } from "../kit/view.js";
 
 /** @typedef {{ view: string, parts: string[], agent: number }} Route */
 /** @typedef {"services" | "nodes" | "keys" | "key" | "sessions"} RegistryPage */
@@ -61,7 +61,7 @@ export const nameOf = (path) => path.slice(path.lastIndexOf("/") + 1) || "/";
 
 /**
  * State that is stored in the browser's history entry, so that Back returns to the same filter
- * and page.
+ * and page. A list that stays open while the user follows its links stores it in each entry.
  * @template T
  * @param {string} name
  * @param {T} initial
@@ -69,10 +69,9 @@ export const nameOf = (path) => path.slice(path.lastIndexOf("/") + 1) || "/";
  */
 export function useRemembered(name, initial) {
   const [value, setValue] = useState(/** @type {T} */ (history.state?.[name] ?? initial));
-  /** @param {T} next */
-  const set = (next) => {
-    setValue(next);
-    history.replaceState({ ...history.state, [name]: next }, "");
-  };
-  return [value, set];
+  useLayoutEffect(
+    () => history.replaceState({ ...history.state, [name]: value }, ""),
+    [value, location.hash],
+  );
+  return [value, setValue];
 }

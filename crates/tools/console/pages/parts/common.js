@@ -1,10 +1,10 @@
 // Small pieces that several views use.
 
 /** @import { ComponentChildren } from "../vendor/preact.js" */
-import { ago, dateTime } from "../core/format.js";
+import { ago, dateTime, decoded } from "../core/format.js";
 import { useNow } from "../core/poll.js";
 import { links, typedPath } from "../core/route.js";
-import { Button, Callout, Form, TextField } from "../kit/forms.js";
+import { Badge, Button, Callout, Form, TextField } from "../kit/forms.js";
 import { h, useEffect, useState } from "../kit/view.js";
 
 /** @typedef {[name: string, link: string]} Crumb */
@@ -25,7 +25,7 @@ export function Heading({ title, trail, children }) {
 
 /** @param {{ title: string }} props */
 export function Title({ title }) {
-  return h("h1", { title, class: title.length > 80 ? "long" : undefined }, title);
+  return h("h1", { class: title.length > 80 ? "long" : undefined }, title);
 }
 
 /** @param {string} title */
@@ -35,11 +35,14 @@ export function useTitle(title) {
   }, [title]);
 }
 
-/** @param {{ trail: Crumb[], isLastCurrent?: boolean }} props */
+/**
+ * It shortens long names, because the heading has them in full.
+ * @param {{ trail: Crumb[], isLastCurrent?: boolean }} props
+ */
 export function Breadcrumb({ trail, isLastCurrent }) {
   const items = trail.map(([name, href], index) => {
     const current = isLastCurrent && index === trail.length - 1 ? "page" : undefined;
-    return h("li", null, h("a", { href, title: name, "aria-current": current }, name));
+    return h("li", null, h("a", { href, title: name, "aria-current": current }, decoded(name)));
   });
   return h("nav", { class: "breadcrumb", "aria-label": "Breadcrumb" }, h("ol", null, items));
 }
@@ -47,8 +50,27 @@ export function Breadcrumb({ trail, isLastCurrent }) {
 /** @type {(href: string, text: string) => ComponentChildren} */
 export const link = (href, text) => h("a", { href }, text);
 
+/** @param {string} name */
+const decodedMark = (name) =>
+  decoded(name) !== name && [" ", h(Badge, { mood: "neutral", title: name }, "decoded")];
+
+/**
+ * A name or path in full. A percent-encoded one is shown decoded, and marked.
+ * @param {string} name
+ */
+export const nameText = (name) => [decoded(name), decodedMark(name)];
+
+/**
+ * Like `nameText`, as a link.
+ * @type {(href: string, name: string, isCurrent?: boolean) => ComponentChildren}
+ */
+export const nameLink = (href, name, isCurrent) => [
+  h("a", { href, "aria-current": isCurrent ? "page" : undefined }, decoded(name)),
+  decodedMark(name),
+];
+
 /** @param {string} path */
-export const znodeLink = (path) => link(links.znode(path), path);
+export const znodeLink = (path) => nameLink(links.znode(path), path);
 
 /** @param {string} id */
 export const sessionLink = (id) => h("a", { href: links.session(id), class: "mono" }, id);

@@ -2,7 +2,7 @@
 
 /** @import { Column, Order } from "../kit/table.js" */
 /** @import { ComponentChildren } from "../vendor/preact.js" */
-import { counted, number } from "../core/format.js";
+import { counted, decoded, number } from "../core/format.js";
 import { usePoll, useSettled } from "../core/poll.js";
 import { useRemembered } from "../core/route.js";
 import { clampOffset, RangePager, table } from "../kit/table.js";
@@ -22,6 +22,7 @@ const SERVER_PAGE = 100;
  * @property {(Column<R> | false)[]} columns
  * @property {(row: R) => string} rowKey
  * @property {string} empty
+ * @property {string} [scope] Tells apart lists with the same label in the browser's history.
  * @property {number} [size] The number of rows on a page.
  * @property {ComponentChildren} [actions]
  */
@@ -34,8 +35,8 @@ const SERVER_PAGE = 100;
 export const list = (props) => h(List, /** @type {ListProps<unknown>} */ (props));
 
 /** @param {ListProps<unknown>} props */
-function List({ label, noun, rows, text, columns, rowKey, empty, size = 100, actions }) {
-  const [view, setView] = useRemembered(label, {
+function List({ label, noun, rows, text, columns, rowKey, empty, size = 100, actions, scope }) {
+  const [view, setView] = useRemembered(`${label} ${scope ?? ""}`, {
     filter: "",
     offset: 0,
     order: /** @type {Order | null} */ (null),
@@ -43,7 +44,8 @@ function List({ label, noun, rows, text, columns, rowKey, empty, size = 100, act
   const { filter, order } = view;
   const matches = useMemo(() => {
     const wanted = filter.trim().toLowerCase();
-    const found = rows.filter((row) => !wanted || text(row).toLowerCase().includes(wanted));
+    const has = (/** @type {string} */ form) => form.toLowerCase().includes(wanted);
+    const found = rows.filter((row) => !wanted || has(text(row)) || has(decoded(text(row))));
     const column = columns.find((each) => each && each.title === order?.title);
     const sortBy = column ? column.sortBy : undefined;
     if (!sortBy) return found;

@@ -11,7 +11,8 @@ import { draftOf, draftValue, ValueInput } from "./value-input.js";
 
 /**
  * A stored value, and a function that replaces it unless it has changed since.
- * @typedef {{ value: DisplayValue, replace: (value: DisplayValue) => Promise<unknown> }} Revision
+ * @typedef {{ value: DisplayValue, isNull?: boolean,
+ *   replace: (value: DisplayValue) => Promise<unknown> }} Revision
  */
 
 const CONFLICT =
@@ -54,6 +55,13 @@ export function ValueEditor({ name, opened, reload }) {
     reviewed
       ? h(DiffView, { before: base.value, after: reviewed })
       : h(ValueInput, { draft, onChange: setDraft, rows: 16, hasFocus: true }),
+    reviewed?.content === "" &&
+      base.isNull &&
+      h(
+        Callout,
+        { mood: "warn" },
+        "The stored value is null. Saving replaces it with an empty one.",
+      ),
     breaksJson &&
       h(Callout, { mood: "warn" }, "The stored value is JSON, but the new one is not valid JSON."),
   );

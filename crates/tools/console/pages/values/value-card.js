@@ -12,8 +12,10 @@ const PAGE_CHARACTERS = 50_000;
 const PAGE_BYTES = 4096;
 const FORMATS = { text: "Text", json: "JSON", binary: "Binary" };
 
-/** @param {{ value: DisplayValue, fileName: string, onEdit: () => void }} props */
-export function ValueCard({ value, fileName, onEdit }) {
+/**
+ * @param {{ value: DisplayValue, isNull?: boolean, fileName: string, onEdit: () => void }} props
+ */
+export function ValueCard({ value, isNull, fileName, onEdit }) {
   const { content, format, isGzip } = value;
   const [isRaw, setRaw] = useState(false);
   const [wanted, setOffset] = useState(0);
@@ -28,8 +30,11 @@ export function ValueCard({ value, fileName, onEdit }) {
     ? whole.slice(offset, offset + size)
     : hexLines(whole, offset, offset + size).join("\n");
   const onDownload = () => download(fileName, bytesOf(value));
+  const [blank, explanation] = isNull
+    ? ["Null", "The value is null: the znode has no data."]
+    : ["Empty", "The value is empty: it has zero bytes."];
   const actions = [
-    content !== "" && h(Badge, { mood: "neutral" }, FORMATS[format]),
+    h(Badge, { mood: "neutral" }, content === "" ? blank : FORMATS[format]),
     isGzip && h(Badge, { mood: "info", title: "Stored compressed, shown decompressed" }, "gzip"),
     format === "json" && h(Toggle, { label: "Raw", isOn: isRaw, onChange: setRaw }),
     content !== "" && h(Button, { label: "Download", class: "small", onClick: onDownload }),
@@ -39,7 +44,7 @@ export function ValueCard({ value, fileName, onEdit }) {
     Card,
     { title: "Value", actions },
     content === ""
-      ? h("p", { class: "muted" }, "The value is empty.")
+      ? h("p", { class: "muted" }, explanation)
       : h("pre", { key: offset, class: classes("code", !isText && "hex"), tabIndex: 0 }, part),
     h(RangePager, {
       offset,

@@ -106,6 +106,11 @@ function memberTable({ members, problems, now }, isStale) {
         ],
       },
       { title: "Role", class: "role", cell: (member) => roleCell(member, problems, now) },
+      {
+        title: "Restart now?",
+        class: "wraps advice",
+        cell: (member) => restartCell(member, isStale),
+      },
       { title: "Version", class: "version", cell: ({ version }) => version },
       { title: "Engine", cell: ({ engine }) => engine },
       { title: "Zxid", cell: ({ zxid }) => mono(zxid) },
@@ -129,11 +134,6 @@ function memberTable({ members, problems, now }, isStale) {
         ],
       },
       { title: "Certificate", class: "tight", cell: (member) => expiryCell(member, now) },
-      {
-        title: "Restart now?",
-        class: "wraps advice",
-        cell: (member) => restartCell(member, isStale),
-      },
     ],
   });
 }
@@ -217,6 +217,7 @@ function electionTable(elections, now) {
       { title: "When", class: "tight", cell: ({ at }) => [ago(at, now), note(dateTime(at))] },
       {
         title: "New leader",
+        class: "wraps",
         cell: ({ leader }) => (/^\d+$/.test(leader) ? `Member ${leader}` : leader),
       },
       { title: "Epoch", cell: ({ epoch }) => mono(epoch) },

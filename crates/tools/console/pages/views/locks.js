@@ -8,7 +8,7 @@ import { childOf, go, links, pathOf } from "../core/route.js";
 import { Badge, Card } from "../kit/forms.js";
 import { table } from "../kit/table.js";
 import { Fragment, h } from "../kit/view.js";
-import { Ago, Heading, hintList, link, note, PathForm, sessionLink } from "../parts/common.js";
+import { Ago, Heading, hintList, nameLink, note, PathForm, sessionLink } from "../parts/common.js";
 import { useServerList } from "../parts/lists.js";
 import { loaded } from "../parts/loaded.js";
 
@@ -22,6 +22,9 @@ const KINDS = {
 };
 
 const SHOWN_HOLDERS = 3;
+const UNCERTAIN_HINT =
+  "Uncertain: only the client knows whether it holds or waits. It has the newest lease of a " +
+  "semaphore, belongs to another library than the holder, or shares the writer's session.";
 const SINCE_HINT =
   "Times show when a client joined the queue. " +
   "Servers do not record when a waiter became the holder.";
@@ -34,6 +37,15 @@ export function LocksView({ route: { parts } }) {
 
 /** @param {Lock} lock */
 const holdersOf = ({ contenders }) => contenders.filter(({ isHolder }) => isHolder);
+
+/** @param {Lock} lock */
+const uncertainOf = ({ total, holders, waiters }) => total - holders - waiters;
+
+/**
+ * kazoo can create a contender that no session owns.
+ * @param {string} session
+ */
+const owner = (session) => (session === "0x0" ? "No session" : sessionLink(session));
 
 /** @param {Contender | undefined} contender */
 const joined = (contender) => contender && h(Ago, { at: contender.since });
@@ -49,19 +61,23 @@ function LockList() {
         ? "No lock matches the filter."
         : "There are no locks or elections to show.",
       columns: [
-        { title: "Path", class: "wraps", cell: ({ path }) => link(links.lock(path), path) },
+        { title: "Path", class: "wraps", cell: ({ path }) => nameLink(links.lock(path), path) },
         { title: "Kind", class: "tight", cell: ({ kind }) => KINDS[kind] },
         { title: "Holders", class: "wraps", cell: holderCell },
         { title: "Holder joined", class: "tight", cell: (lock) => joined(holdersOf(lock)[0]) },
         {
           title: "Waiters",
           class: "number",
-          cell: (lock) => number(lock.total - holdersOf(lock).length),
+          cell: (lock) => [
+            number(lock.waiters),
+            uncertainOf(lock) > 0 && note(`${number(uncertainOf(lock))} uncertain`),
+          ],
         },
         {
           title: "First waiter joined",
           class: "number",
-          cell: ({ contenders }) => joined(contenders.find(({ isHolder }) => !isHolder)),
+          cell: ({ contenders }) =>
+            joined(contenders.find((each) => !each.isHolder && !each.isUncertain)),
         },
       ],
     }),
@@ -94,12 +110,12 @@ function holderCell(lock) {
       h(
         "div",
         { class: "holder" },
-        sessionLink(session),
+        owner(session),
         " ",
         h("span", { class: "hint" }, label || client),
       ),
     );
-  const more = holders.length - shown.length;
+  const more = lock.holders - shown.length;
   return [shown, more > 0 && note(`and ${more} more`)];
 }
 
@@ -120,11 +136,17 @@ function OneLock({ path }) {
 
 /** @param {Lock} lock */
 function Queue(lock) {
-  const { path, kind, total, contenders } = lock;
-  const holders = holdersOf(lock).length;
+  const { path, kind, total, holders, waiters, contenders } = lock;
+  const uncertain = uncertainOf(lock);
   const holder = kind === "election" ? "Leader" : "Holder";
-  const waiters = counted(total - holders, "waiter");
-  const summary = `${counted(holders, holder.toLowerCase())}, ${waiters}`;
+  const summary =
+    `${counted(holders, holder.toLowerCase())}, ${counted(waiters, "waiter")}` +
+    (uncertain > 0 ? `, ${number(uncertain)} uncertain` : "");
+  /** @param {Contender} contender */
+  function stateCell({ isHolder, isUncertain }) {
+    if (isUncertain) return h(Badge, { mood: "warn" }, "Uncertain");
+    return h(Badge, { mood: isHolder ? "good" : "neutral" }, isHolder ? holder : "Waiting");
+  }
   const actions = total > 0 && [
     h(Badge, { mood: "neutral" }, KINDS[kind]),
     h("span", { class: "hint" }, summary),
@@ -136,30 +158,27 @@ function Queue(lock) {
       label: "Contenders",
       rows: contenders,
       rowKey: ({ name }) => name,
-      empty: "No client holds or waits for a lock at this path.",
+      empty: "No child of this znode is named like a contender of a known lock or election.",
       columns: [
-        {
-          title: "State",
-          cell: ({ isHolder }) =>
-            h(Badge, { mood: isHolder ? "good" : "neutral" }, isHolder ? holder : "Waiting"),
-        },
+        { title: "State", cell: stateCell },
         kind === "readWriteLock" && {
           title: "Mode",
           cell: ({ isShared }) => (isShared ? "Read" : "Write"),
         },
         { title: "Joined", class: "tight", cell: joined },
-        { title: "Client", cell: ({ client }) => client },
-        { title: "Session", cell: ({ session }) => sessionLink(session) },
+        { title: "Client", class: "wraps", cell: ({ client }) => client },
+        { title: "Session", cell: ({ session }) => owner(session) },
         { title: "Label", class: "wraps", cell: ({ label }) => label || null },
         {
           title: "Znode",
           class: "wraps",
-          cell: ({ name }) => link(links.znode(childOf(path, name)), name),
+          cell: ({ name }) => nameLink(links.znode(childOf(path, name)), name),
         },
       ],
     }),
     total > contenders.length &&
       note(`The first ${contenders.length} of ${number(total)} are shown.`),
+    uncertain > 0 && note(UNCERTAIN_HINT),
     total > 0 && h("p", { class: "hint" }, SINCE_HINT),
   );
 }

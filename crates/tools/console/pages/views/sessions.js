@@ -32,9 +32,9 @@ function SessionList() {
       rowKey: ({ id }) => id,
       empty: isFiltered ? "No session matches the filter." : "There are no sessions to show.",
       columns: [
-        { title: "Session", class: "wraps", cell: ({ id }) => sessionLink(id) },
-        { title: "Client", cell: ({ client }) => client },
-        { title: "Server", cell: ({ server }) => server },
+        { title: "Session", class: "tight", cell: ({ id }) => sessionLink(id) },
+        { title: "Client", class: "wraps", cell: ({ client }) => client },
+        { title: "Server", class: "wraps", cell: ({ server }) => server },
         { title: "Connected", class: "tight", cell: ({ connectedAt }) => since(connectedAt) },
         { title: "Last operation", cell: ({ lastOperation }) => lastOperation },
         { title: "Timeout", class: "number", cell: ({ timeoutMs }) => milliseconds(timeoutMs) },

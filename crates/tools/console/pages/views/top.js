@@ -61,7 +61,7 @@ function Tables({ sessions, addresses, identities, paths, rateLimits, problems, 
         empty: "There are no rate limits.",
         columns: [
           { title: "Client", class: "wraps", cell: ({ client }) => client },
-          { title: "Server", cell: ({ server }) => server },
+          { title: "Server", class: "wraps", cell: ({ server }) => server },
           { title: "Requests/s", class: "number", cell: (row) => number(row.requestsPerSecond) },
           { title: "Delayed", class: "number", cell: ({ delayed }) => number(delayed) },
         ],

@@ -119,7 +119,7 @@ function TransactionCard({ id, ageSeconds, state, branches, blocked, steps, repo
     rows: blocked,
     columns: [
       { title: "Blocked statement", class: "wraps", cell: ({ statement }) => mono(statement) },
-      { title: "Database", cell: ({ database }) => database },
+      { title: "Database", class: "wraps", cell: ({ database }) => database },
     ],
   });
   return h(

@@ -8,7 +8,14 @@ import { becomes } from "../fixtures/processes.js";
 import { createZnodes, startContenders, startWorker } from "../fixtures/samples.js";
 import { showsHealthyMembers, showsLeaderKill } from "./ensemble.js";
 import { showsLocks, showsSession } from "./sessions.js";
-import { pagesAndFilters, searches, showsLargestSubtrees } from "./tree.js";
+import {
+  exportsAndImports,
+  pagesAndFilters,
+  previewsRefusal,
+  searches,
+  showsLargestSubtrees,
+  tellsNullFromEmpty,
+} from "./tree.js";
 
 /** @type {Scenario} */
 export async function java(fixture, visit) {
@@ -31,6 +38,9 @@ export async function java(fixture, visit) {
   await operator.editValue("on");
   await operator.confirm("Save");
   await becomes(() => client.text("/app/features/search"), "on");
+  await exportsAndImports(operator, client);
+  await previewsRefusal(operator, client);
+  await tellsNullFromEmpty(operator, client);
 
   await showsSession(operator, worker, ["/app/config"]);
   await operator.sees(operator.main, "does not report watches on children");

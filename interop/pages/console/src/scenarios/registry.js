@@ -56,9 +56,11 @@ async function explainsInstances(operator) {
   await operator.sees(failing, "Why it is not offered");
   await operator.sees(failing.getByRole("listitem"), /ready.*critical.*reported by web-3/);
   await operator.sees(failing.getByRole("table", { name: "Checks" }), FAILING_OUTPUT);
+  await operator.sees(failing, `Metadataowner${MARKUP}version2.2`);
   await operator.audit();
 
   await operator.link("web-3", failing).click();
+  await operator.sees(operator.card("Node"), /Metadata.*rackr3/);
   await operator.seesColumn("Instances", "Instance", ["shop-3"]);
   await operator.seesRow("Checks", { Status: "Critical", Output: FAILING_OUTPUT });
   await operator.audit();
@@ -191,8 +193,10 @@ async function editsKeys(operator, url) {
   await operator.link(MARKUP).click();
   await operator.sees(operator.card("Value"), MARKUP);
   await operator.audit();
+  // An open key leaves its siblings on the screen.
+  await operator.link("currency").click();
+  await operator.sees(operator.card("Value"), "EUR");
 
-  await operator.link("shop").click();
   await operator.button("Create key").click();
   await operator.field("Name").fill("banner");
   await operator.field("Value").fill("spring sale");

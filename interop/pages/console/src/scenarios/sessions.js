@@ -7,7 +7,14 @@
 import { startConsole } from "../fixtures/console.js";
 import { Ensemble } from "../fixtures/ensemble.js";
 import { becomes } from "../fixtures/processes.js";
-import { createZnodes, MARKUP, startContenders, startWorker } from "../fixtures/samples.js";
+import {
+  createProviders,
+  createZnodes,
+  MARKUP,
+  PROVIDERS,
+  startContenders,
+  startWorker,
+} from "../fixtures/samples.js";
 
 const AGO = /^\d+ (s|min) ago$/;
 
@@ -18,6 +25,7 @@ export async function sessions(fixture, visit) {
   await createZnodes(client);
   const worker = await startWorker(ensemble);
   const holder = await startContenders(ensemble, client);
+  await createProviders(client);
   const operator = await visit((await startConsole(fixture, `--server=${ensemble.hosts}`)).url);
   await operator.open("");
 
@@ -30,6 +38,7 @@ export async function sessions(fixture, visit) {
   await operator.sees("alert", "This znode was deleted");
 
   await showsLocks(operator, holder);
+  await showsOnlyWhatNamesTell(operator, client);
   await explainsDefaultWhitelist(fixture, visit);
 }
 
@@ -96,6 +105,28 @@ export async function showsLocks(operator, holder) {
   await holder.kill("SIGTERM");
   await operator.audit();
   await operator.seesRow("Contenders", { State: "Holder", Label: "backup-2", Joined: AGO });
+}
+
+/**
+ * @param {Operator} operator
+ * @param {Client} client
+ */
+async function showsOnlyWhatNamesTell(operator, client) {
+  await operator.view("Locks");
+  await becomes(
+    async () => (await operator.column("Locks", "Path")).sort(),
+    ["/elections/scheduler", "/locks/backup", "/locks/schema"],
+  );
+  await operator.open(`locks${PROVIDERS}`);
+  await operator.sees(operator.card("Queue"), "No child of this znode is named like a contender");
+
+  await client.create("/mixed");
+  for (const prefix of ["_c_a-lock-", "b__lock__", "_c_c-lock-"])
+    await client.create(`/mixed/${prefix}`, "", { mode: "EPHEMERAL_SEQUENTIAL" });
+  await operator.open("locks/mixed");
+  await operator.seesColumn("Contenders", "State", ["Holder", "Uncertain", "Waiting"]);
+  await operator.sees(operator.card("Queue"), "1 holder, 1 waiter, 1 uncertain");
+  await operator.audit();
 }
 
 /**

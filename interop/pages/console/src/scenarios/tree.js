@@ -10,7 +10,17 @@ import { childName } from "../fixtures/client.js";
 import { startConsole } from "../fixtures/console.js";
 import { Ensemble } from "../fixtures/ensemble.js";
 import { becomes } from "../fixtures/processes.js";
-import { CERTIFICATE, CONFIG, createZnodes, MARKUP, ROUTES } from "../fixtures/samples.js";
+import {
+  CERTIFICATE,
+  CONFIG,
+  createProviders,
+  createZnodes,
+  MARKUP,
+  PROVIDERS,
+  providerName,
+  providerUrl,
+  ROUTES,
+} from "../fixtures/samples.js";
 
 /** More children than the console sorts, so that it requests them in pages. */
 const LARGE_PARENT = 12_000;
@@ -37,6 +47,10 @@ export async function tree(fixture, visit) {
   await createsAndEditsAcl(operator, client);
   await copiesAndDeletes(operator, client);
   await exportsAndImports(operator, client);
+  await previewsRefusal(operator, client);
+  await keepsSiblings(operator, client);
+  await tellsNullFromEmpty(operator, client);
+  await decodesNames(operator, client);
   await pagesLargeParent(operator, client);
   logsChanges(process);
 }
@@ -237,40 +251,132 @@ async function copiesAndDeletes(operator, client) {
  * @param {Operator} operator
  * @param {Client} client
  */
-async function exportsAndImports(operator, client) {
+export async function exportsAndImports(operator, client) {
   const { dialog } = operator;
   await operator.open("tree/app");
   await operator.heading("/app").waitFor();
-  const file = {
-    name: "app.json",
-    mimeType: "application/json",
-    buffer: await operator.download("Export"),
-  };
+  const file = (await operator.download("Export")).toString();
   const exported = await client.subtree("/app");
-  const chooseFile = async () => {
-    await operator.button("Import").click();
-    await dialog.getByLabel("Exported file").setInputFiles(file);
-  };
+  const destination = () => operator.field("Destination path").inputValue();
 
-  await chooseFile();
+  await operator.open("tree");
+  await operator.heading("/").waitFor();
+  await chooseFile(operator, file);
+  await becomes(destination, "/app");
   await operator.field("Destination path").fill("/restored");
   await operator.button("Preview").click();
-  await operator.sees(dialog, /To create\s*11 znodes/);
+  await operator.sees(dialog, new RegExp(`To create\\s*${exported.length} znodes`));
+  await operator.seesRow("Preview", { Action: "Create", Znode: "/restored/features/search" });
   assert(!(await client.exists("/restored")));
   await operator.audit();
   await operator.confirm("Import");
   await operator.heading("/restored").waitFor();
   assert.deepEqual(await client.subtree("/restored"), exported);
 
+  // Earlier releases did not record the source.
   await client.set("/restored/config", "{}");
-  await chooseFile();
+  await chooseFile(operator, JSON.stringify({ ...JSON.parse(file), source: undefined }));
+  await operator.sees(dialog, "does not record its source");
+  assert.equal(await destination(), "");
+  await operator.field("Destination path").fill("/restored");
   await operator.button("Preview").click();
-  await operator.sees(dialog, /Different, but kept\s*1 znode/);
+  await operator.seesRow("Preview", { Action: "Keep", Znode: "/restored/config" });
   await operator.field("Overwrite existing values").check();
   await operator.button("Preview").click();
-  await operator.sees(dialog, /To overwrite\s*1 znode/);
+  await operator.seesRow("Preview", { Action: "Overwrite", Znode: "/restored/config" });
+
+  await client.set("/restored/motd", "changed after the preview");
+  await operator.button("Import", dialog).click();
+  await operator.sees("alert", "has changed since the preview");
+  await operator.seesRow("Preview", { Action: "Overwrite", Znode: "/restored/motd" });
+  assert.equal(await client.text("/restored/config"), "{}");
+  await operator.audit();
   await operator.confirm("Import");
   assert.deepEqual(await client.subtree("/restored"), exported);
+}
+
+/**
+ * @param {Operator} operator
+ * @param {string} text
+ */
+async function chooseFile(operator, text) {
+  const file = { name: "app.json", mimeType: "application/json", buffer: Buffer.from(text) };
+  await operator.button("Import").click();
+  await operator.dialog.getByLabel("Exported file").setInputFiles(file);
+}
+
+/**
+ * @param {Operator} operator
+ * @param {Client} client
+ */
+export async function previewsRefusal(operator, client) {
+  const entry = { acl: [{ scheme: "world", id: "anyone", permissions: "r" }] };
+  const znodes = { "": entry, "/child": entry };
+  await chooseFile(operator, JSON.stringify({ format: "quorate-znodes-1", source: "/ro", znodes }));
+  await operator.button("Preview").click();
+  await operator.sees("alert", "/ro/child: the ACL of /ro does not allow you to create children");
+  assert(!(await client.exists("/ro")));
+  await operator.button("Cancel").click();
+}
+
+/**
+ * Each value takes one click, and the list keeps its page and stays live.
+ * @param {Operator} operator
+ * @param {Client} client
+ */
+async function keepsSiblings(operator, client) {
+  const list = operator.table("Children");
+  await operator.open("tree/queue");
+  await operator.button("Next").click();
+  for (let at = 300; at < 310; at++) {
+    await operator.link(childName(at), list).click();
+    await operator.sees(operator.card("Value"), `value ${at}`);
+  }
+  await operator.sees(list.locator("[aria-current]:focus"), childName(309));
+  await client.set(`/queue/${childName(309)}`, "x");
+  await operator.seesRow("Children", { Name: childName(309), Size: "1 B" });
+  await client.create(`/queue/${childName(309)}-new`);
+  await operator.seesRow("Children", { Name: `${childName(309)}-new` });
+  await operator.page.reload();
+  await operator.seesRow("Children", { Name: childName(200) });
+  await operator.audit();
+}
+
+/**
+ * @param {Operator} operator
+ * @param {Client} client
+ */
+export async function tellsNullFromEmpty(operator, client) {
+  await client.create("/blank");
+  await client.create("/blank/empty", "");
+  await client.create("/blank/null", null);
+  await operator.open("tree/blank/empty");
+  await operator.seesColumn("Children", "Size", ["0 B", "null"]);
+  await operator.sees(operator.card("Value"), "The value is empty");
+  await operator.link("null").click();
+  await operator.sees(operator.card("Value"), "The value is null");
+  await operator.editValue("");
+  await operator.sees(operator.dialog, "The stored value is null");
+  await operator.button("Cancel").click();
+}
+
+/**
+ * @param {Operator} operator
+ * @param {Client} client
+ */
+async function decodesNames(operator, client) {
+  await createProviders(client);
+  await client.create(`${PROVIDERS}/100%`);
+  await client.create(`${PROVIDERS}/a%E2%80%AEb`);
+  await operator.open(`tree${PROVIDERS}`);
+  const shown = [1, 2].map((host) => `${providerUrl(host)} decoded ephemeral`);
+  await operator.seesColumn("Children", "Name", ["100%", "a%E2%80%AEb", ...shown]);
+  await operator.field("Filter children").fill("10.0.0.2:20880");
+  await operator.seesColumn("Children", "Name", [shown[1]]);
+  await operator.link(providerUrl(2)).click();
+  await operator.heading(`${PROVIDERS}/${providerName(2)}`).waitFor();
+  await operator.sees(operator.card("Decoded name"), /methods\s*reserve,release,count/);
+  await operator.audit();
 }
 
 /**
@@ -296,7 +402,7 @@ function logsChanges(process) {
     log
       .split("\n")
       .flatMap((line) => (line.includes(outcome) ? line.match(/call=(\w+)/)?.[1] : []));
-  assert.deepEqual(calls(" changed "), [
+  assert.deepEqual(calls(" changed user="), [
     "setData",
     "setData",
     "create",
@@ -306,7 +412,7 @@ function logsChanges(process) {
     "import",
     "import",
   ]);
-  assert.deepEqual(calls(" a change failed "), ["setData", "delete"]);
+  assert.deepEqual(calls(" a change failed "), ["setData", "delete", "import"]);
   assert.match(log, /user="anonymous".*client=127\.0\.0\.1:.*\/app\/motd/);
   assert.doesNotMatch(log, /confidential/);
 }

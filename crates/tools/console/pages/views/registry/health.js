@@ -5,7 +5,7 @@
 import { call } from "../../core/api.js";
 import { capitalized } from "../../core/format.js";
 import { openDialog } from "../../core/state.js";
-import { Badge, Button, TextField } from "../../kit/forms.js";
+import { Badge, Button, Facts, TextField } from "../../kit/forms.js";
 import { h, useState } from "../../kit/view.js";
 import { ActionDialog } from "../../parts/action-dialog.js";
 import { note } from "../../parts/common.js";
@@ -27,9 +27,16 @@ export const statusBadge = (status) => h(Badge, { mood: MOODS[status] }, capital
 export const tagList = (tags) =>
   h(
     "span",
-    { class: "row" },
-    tags.map((tag) => h(Badge, { mood: "neutral", title: tag }, tag)),
+    { class: "row tag-list" },
+    tags.map((tag) => h(Badge, { mood: "neutral" }, tag)),
   );
+
+/** @param {{ meta: Record<string, string | undefined> }} props */
+export function Metadata({ meta }) {
+  const facts = Object.entries(meta);
+  if (facts.length === 0) return null;
+  return h("div", { class: "metadata" }, h("h3", null, "Metadata"), h(Facts, { facts }));
+}
 
 /** @type {import("../../kit/table.js").Column<Check>[]} */
 export const CHECK_COLUMNS = [

@@ -11,7 +11,7 @@ import { Button, Callout, Card, Facts, TextField } from "../../kit/forms.js";
 import { Fragment, h, useState } from "../../kit/view.js";
 import { Icon } from "../../kit/widgets.js";
 import { ActionDialog } from "../../parts/action-dialog.js";
-import { Heading, link } from "../../parts/common.js";
+import { Heading, link, nameLink } from "../../parts/common.js";
 import { list } from "../../parts/lists.js";
 import { loaded } from "../../parts/loaded.js";
 import { ValueEditor } from "../../values/editor.js";
@@ -35,8 +35,14 @@ function trailOf(agent, name) {
   return [["Keys", links.registry(agent, "keys")], ...below];
 }
 
-/** @param {Props} props */
-export function KeyList({ agent, name: prefix }) {
+/** @param {string} key */
+export const prefixOf = (key) => key.slice(0, key.lastIndexOf("/") + 1);
+
+/**
+ * The keys below a prefix, and beside them the open key, if there is one.
+ * @param {{ agent: number, prefix: string, open: string | null }} props
+ */
+export function Keys({ agent, prefix, open }) {
   const poll = usePoll("keys", { agent, name: prefix }, { everyMs: LIST_POLL_MS });
   /** @param {string} key */
   function nameCell(key) {
@@ -47,13 +53,14 @@ export function KeyList({ agent, name: prefix }) {
       "div",
       { class: "entry" },
       h(Icon, { name: isPrefix ? "branch" : "leaf" }),
-      h("a", { href, title: key }, key.slice(prefix.length) || key),
+      h("div", null, nameLink(href, key.slice(prefix.length) || key, key === open)),
     );
   }
   const content = loaded(poll, ({ keys }) =>
     list({
       label: "Keys",
       noun: "key",
+      scope: prefix,
       rows: keys,
       text: (key) => key.slice(prefix.length),
       rowKey: (key) => key,
@@ -70,12 +77,19 @@ export function KeyList({ agent, name: prefix }) {
       { title: prefix || "Keys", trail: prefix ? trailOf(agent, prefix) : [] },
       allowsWrites() && h(Button, { label: "Create key", class: "small", onClick: onCreate }),
     ),
-    h("div", { class: "card" }, content),
+    h(
+      "div",
+      { class: "tree" },
+      h("div", { class: "card key-list" }, content),
+      open === null
+        ? h("p", { class: "empty" }, "Choose a key to see its value.")
+        : h(OneKey, { key: open, agent, name: open }),
+    ),
   );
 }
 
 /** @param {Props} props */
-export function OneKey({ agent, name }) {
+function OneKey({ agent, name }) {
   const poll = usePoll("key", { agent, name }, { everyMs: DETAIL_POLL_MS });
   const isMissing = poll.failure?.kind === "notFound";
   const key = isMissing ? null : poll.data;
@@ -108,11 +122,12 @@ export function OneKey({ agent, name }) {
     ),
   ];
   return h(
-    Fragment,
-    null,
+    "div",
+    { class: "stack" },
     h(
-      Heading,
-      { title: name, trail: trailOf(agent, name) },
+      "div",
+      { class: "heading" },
+      h("h2", { class: "wraps" }, name),
       key &&
         allowsWrites() &&
         h(Button, {
@@ -140,7 +155,7 @@ function confirmDeletion(agent, name, { flags, modifyIndex, session }) {
   /** @param {() => boolean} isOpen */
   async function run(isOpen) {
     await call("setKey", { agent, name, value: null, flags, modifyIndex });
-    if (isOpen()) go(links.registry(agent, "keys", name.slice(0, name.lastIndexOf("/") + 1)));
+    if (isOpen()) go(links.registry(agent, "keys", prefixOf(name)));
     return `Deleted ${name}.`;
   }
   openDialog(

@@ -16,6 +16,7 @@ import {
   DETAIL_POLL_MS,
   LIST_POLL_MS,
   MaintenanceButton,
+  Metadata,
   statusBadge,
   WORST_FIRST,
 } from "./health.js";
@@ -53,7 +54,7 @@ export function NodeList({ agent }) {
           ],
           sortBy: ({ name }) => name,
         },
-        { title: "Address", cell: ({ address }) => mono(address) },
+        { title: "Address", class: "wraps", cell: ({ address }) => mono(address) },
         { title: "State", cell: stateCell, sortBy: ({ state }) => state },
         {
           title: "Health",
@@ -83,7 +84,7 @@ export function OneNode({ agent, name }) {
 }
 
 /** @param {HostDetail & { agent: number }} props */
-function Detail({ agent, host, instances, checks }) {
+function Detail({ agent, host, meta, instances, checks }) {
   const { name, ownAgent } = host;
   const actions =
     allowsWrites() &&
@@ -137,6 +138,7 @@ function Detail({ agent, host, instances, checks }) {
           ["Failing checks", number(host.failingChecks)],
         ],
       }),
+      h(Metadata, { meta }),
       allowsWrites() &&
         ownAgent === null &&
         h(

@@ -8,7 +8,7 @@ import { Callout } from "../../kit/forms.js";
 import { Fragment, h } from "../../kit/view.js";
 import { Choice, Tabs } from "../../kit/widgets.js";
 import { Heading } from "../../parts/common.js";
-import { KeyList, OneKey } from "./keys.js";
+import { Keys, prefixOf } from "./keys.js";
 import { NodeList, OneNode } from "./nodes.js";
 import { OneService } from "./service.js";
 import { ServiceList } from "./services.js";
@@ -31,7 +31,7 @@ export function RegistryView({ route: { parts, agent } }) {
   });
   const content =
     agents[agent] !== undefined
-      ? h(componentOf(page, name), { key: `${agent} ${page} ${name}`, agent, name })
+      ? contentOf(agent, page, name)
       : [
           h(Heading, { title: "No such agent" }),
           h(
@@ -65,13 +65,16 @@ export function RegistryView({ route: { parts, agent } }) {
 }
 
 /**
+ * @param {number} agent
  * @param {RegistryPage} page
  * @param {string} name
- * @returns {typeof OneService}
  */
-function componentOf(page, name) {
-  if (page === "services") return name ? OneService : ServiceList;
-  if (page === "nodes") return name ? OneNode : NodeList;
-  if (page === "sessions") return AgentSessionList;
-  return page === "key" && name ? OneKey : KeyList;
+function contentOf(agent, page, name) {
+  const props = { key: `${agent} ${page} ${name}`, agent, name };
+  if (page === "services") return h(name ? OneService : ServiceList, props);
+  if (page === "nodes") return h(name ? OneNode : NodeList, props);
+  if (page === "sessions") return h(AgentSessionList, props);
+  const open = page === "key" && name ? name : null;
+  const prefix = open === null ? name : prefixOf(open);
+  return h(Keys, { key: `${agent} ${prefix}`, agent, prefix, open });
 }

@@ -14,6 +14,7 @@ import {
   CHECK_COLUMNS,
   DETAIL_POLL_MS,
   MaintenanceButton,
+  Metadata,
   statusBadge,
   tagList,
 } from "./health.js";
@@ -56,6 +57,7 @@ const searchedText = ({ id, host, address, status, tags, ...rest }) =>
     address,
     status,
     ...tags,
+    ...Object.entries(rest.meta).map(([key, value]) => `${key}=${value}`),
     !rest.isOffered && "not offered",
     rest.overrides.all.length > 1 && "conflict",
   ]
@@ -173,6 +175,7 @@ function InstanceCard({ agent, service, instance }) {
     Card,
     { title: `${id} on ${host}`, actions },
     facts,
+    h(Metadata, { meta: instance.meta }),
     h(OverrideNote, { target, overrides }),
     reasons.length > 0 &&
       h(

@@ -47,6 +47,7 @@ export function AgentSessionList({ agent, name: only }) {
         },
         {
           title: "Node",
+          class: "wraps",
           cell: ({ host }) => link(links.registry(agent, "nodes", host), host),
           sortBy: ({ host }) => host,
         },

@@ -1,4 +1,4 @@
-// The children of the open znode, one page at a time.
+// The children of a znode, one page at a time.
 
 /** @import { Child, ChildrenPage } from "../../types.js" */
 import { bytes, counted, number } from "../../core/format.js";
@@ -8,13 +8,13 @@ import { Badge } from "../../kit/forms.js";
 import { Pager, table } from "../../kit/table.js";
 import { Fragment, h, useEffect } from "../../kit/view.js";
 import { Icon } from "../../kit/widgets.js";
-import { FilterField } from "../../parts/common.js";
+import { FilterField, nameLink, nameText } from "../../parts/common.js";
 import { loaded } from "../../parts/loaded.js";
 
-/** @param {{ path: string, version: string }} props */
-export function ChildList({ path, version }) {
+/** @param {{ path: string, version: string, open: string }} props `open` is the open znode. */
+export function ChildList({ path, version, open }) {
   // `cursors` has the start of each page, up to the current one.
-  const [view, setView] = useRemembered("children", {
+  const [view, setView] = useRemembered(`children ${path}`, {
     filter: "",
     cursors: /** @type {(string | null)[]} */ ([null]),
   });
@@ -37,7 +37,7 @@ export function ChildList({ path, version }) {
     h(
       "div",
       { key: after, class: "long-list" },
-      childTable(path, children, emptyText(total, filter, next, page)),
+      childTable(path, open, children, emptyText(total, filter, next, page)),
     ),
     !isSorted &&
       h(
@@ -66,6 +66,7 @@ export function ChildList({ path, version }) {
       }),
       path !== "/" && h("a", { class: "button", href: links.znode(parentOf(path)) }, "Up"),
     ),
+    h("p", { class: "hint wraps" }, "Children of ", nameText(path)),
     loaded(poll, show),
   );
 }
@@ -79,19 +80,24 @@ function emptyText(total, filter, next, page) {
 
 /**
  * @param {string} path
+ * @param {string} open
  * @param {Child[]} rows
  * @param {string} empty
  */
-function childTable(path, rows, empty) {
+function childTable(path, open, rows, empty) {
   /** @param {Child} child */
   const nameCell = ({ name, numChildren, isEphemeral }) =>
     h(
       "div",
       { class: "entry" },
       h(Icon, { name: numChildren ? "branch" : "leaf" }),
-      h("a", { href: links.znode(childOf(path, name)), title: name }, name),
-      isEphemeral && h(Badge, { mood: "info" }, "ephemeral"),
-      numChildren === null && h(Badge, { mood: "neutral" }, "no access"),
+      h(
+        "div",
+        null,
+        nameLink(links.znode(childOf(path, name)), name, childOf(path, name) === open),
+        isEphemeral && [" ", h(Badge, { mood: "info" }, "ephemeral")],
+        numChildren === null && [" ", h(Badge, { mood: "neutral" }, "no access")],
+      ),
     );
   return table({
     label: "Children",
@@ -101,7 +107,11 @@ function childTable(path, rows, empty) {
     columns: [
       { title: "Name", class: "fills", cell: nameCell },
       { title: "Children", class: "number", cell: ({ numChildren }) => number(numChildren) },
-      { title: "Size", class: "number", cell: ({ dataLength }) => bytes(dataLength) },
+      {
+        title: "Size",
+        class: "number",
+        cell: (row) => (row.isNull ? "null" : bytes(row.dataLength)),
+      },
     ],
   });
 }

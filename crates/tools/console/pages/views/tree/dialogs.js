@@ -1,14 +1,13 @@
-// The dialogs that create, copy, import and delete znodes.
+// The dialogs that create, copy and delete znodes.
 
-/** @import { Acl, ImportSummary } from "../../types.js" */
+/** @import { Acl } from "../../types.js" */
 import { call, failureOf } from "../../core/api.js";
 import { counted, number } from "../../core/format.js";
 import { usePoll } from "../../core/poll.js";
 import { childOf, go, links, nameOf, parentOf, typedPath } from "../../core/route.js";
 import { announce } from "../../core/state.js";
-import { Callout, Facts, FileField, TextField } from "../../kit/forms.js";
+import { Callout, TextField } from "../../kit/forms.js";
 import { h, useEffect, useRef, useState } from "../../kit/view.js";
-import { Toggle } from "../../kit/widgets.js";
 import { ActionDialog } from "../../parts/action-dialog.js";
 import { loaded } from "../../parts/loaded.js";
 import { draftOf, draftValue, EMPTY, ValueInput } from "../../values/value-input.js";
@@ -69,73 +68,6 @@ export function CopyDialog({ from }) {
       "The destination must not exist. The copy has the same values and ACLs, but no " +
         "ephemeral znodes.",
     ),
-  );
-}
-
-/**
- * A plan, and the input for which it was made.
- * @typedef {{ path: string, overwrite: boolean, chosen: File, file: string,
- *   plan: ImportSummary }} Planned
- */
-
-/** @param {{ open: string }} props */
-export function ImportDialog({ open }) {
-  const [text, setText] = useState(open);
-  const [chosen, setChosen] = useState(/** @type {File | null} */ (null));
-  const [overwrite, setOverwrite] = useState(false);
-  const [planned, setPlanned] = useState(/** @type {Planned | null} */ (null));
-  const path = typedPath(text);
-  const isPlanned =
-    planned?.path === path && planned.overwrite === overwrite && planned.chosen === chosen;
-
-  /** @param {() => boolean} isOpen */
-  async function run(isOpen) {
-    if (!chosen) return;
-    if (!isPlanned) {
-      const file = await chosen.text();
-      const plan = await call("planImport", { path, file, overwrite, fingerprint: null });
-      return setPlanned({ path, overwrite, chosen, file, plan });
-    }
-    const request = { path, file: planned.file, overwrite, fingerprint: null };
-    const { created, changed } = await call("import", request);
-    if (isOpen()) go(links.znode(path));
-    return `Created ${counted(created, "znode")} and changed ${number(changed)} in ${path}.`;
-  }
-  return h(
-    ActionDialog,
-    {
-      title: "Import a subtree",
-      label: isPlanned ? "Import" : "Preview",
-      isDangerous: isPlanned && planned.plan.changed > 0,
-      isUnavailable: !chosen || !text.trim(),
-      run,
-    },
-    h(FileField, { label: "Exported file", onChoose: setChosen }),
-    h(TextField, { label: "Destination path", value: text, onInput: setText }),
-    h(
-      "p",
-      { class: "hint" },
-      "The file's top znode is written to this path, whose parent must exist. " +
-        "Existing znodes keep their ACLs.",
-    ),
-    h(Toggle, { label: "Overwrite existing values", isOn: overwrite, onChange: setOverwrite }),
-    isPlanned && h(Plan, planned.plan),
-  );
-}
-
-/** @param {ImportSummary} plan */
-function Plan({ created, changed, unchanged, kept }) {
-  return h(
-    Callout,
-    { mood: changed > 0 ? "warn" : "info", role: "status" },
-    h(Facts, {
-      facts: [
-        ["To create", counted(created, "znode")],
-        ["To overwrite", counted(changed, "znode")],
-        ["Already equal", counted(unchanged, "znode")],
-        ["Different, but kept", counted(kept, "znode")],
-      ],
-    }),
   );
 }
 

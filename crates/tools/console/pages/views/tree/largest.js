@@ -8,6 +8,7 @@ import { go, links, nameOf } from "../../core/route.js";
 import { Button, Callout } from "../../kit/forms.js";
 import { table } from "../../kit/table.js";
 import { Fragment, h, useState } from "../../kit/view.js";
+import { nameLink } from "../../parts/common.js";
 import { FailureNote } from "../../parts/loaded.js";
 
 /** @param {{ path: string }} props */
@@ -68,7 +69,7 @@ export function Largest({ path }) {
 function subtreeTable(rows, drillDown) {
   /** @param {ChildSubtreeSize} subtree */
   const nameCell = ({ path, znodes }) => [
-    h("div", { class: "entry" }, h("a", { href: links.znode(path), title: path }, nameOf(path))),
+    nameLink(links.znode(path), nameOf(path)),
     h("div", { class: "share", style: { width: `${(100 * znodes) / rows[0].znodes}%` } }),
   ];
   /** @param {ChildSubtreeSize} subtree */

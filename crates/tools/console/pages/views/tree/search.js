@@ -9,6 +9,7 @@ import { Button, Form, TextField } from "../../kit/forms.js";
 import { clampOffset, RangePager } from "../../kit/table.js";
 import { Fragment, h, useState } from "../../kit/view.js";
 import { Toggle } from "../../kit/widgets.js";
+import { nameLink } from "../../parts/common.js";
 import { FailureNote } from "../../parts/loaded.js";
 
 /** The search pauses after this many more matches. */
@@ -80,7 +81,7 @@ export function Search({ path }) {
         { class: "row spaced" },
         h(Toggle, { label: "Names", isOn: inNames, onChange: setInNames }),
         h(Toggle, { label: "Values", isOn: inValues, onChange: setInValues }),
-        h("span", { class: "hint cut", title: root }, `below ${root}`),
+        h("span", { class: "hint wraps" }, `below ${root}`),
       ),
     ),
     h(FailureNote, { failure }),
@@ -118,22 +119,16 @@ function describe({ query, matches, visited, skipped, isDone }, isBusy) {
 function Matches({ progress: { matches, query }, open }) {
   const [wanted, onChange] = useState(0);
   const offset = clampOffset(wanted, PAGE, matches.length);
-  const items = matches.slice(offset, offset + PAGE).map(({ path, excerpt }) =>
-    h(
-      "li",
-      null,
+  const items = matches
+    .slice(offset, offset + PAGE)
+    .map(({ path, excerpt }) =>
       h(
-        "a",
-        {
-          href: links.znode(path),
-          title: path,
-          "aria-current": path === open ? "page" : undefined,
-        },
-        path,
+        "li",
+        null,
+        nameLink(links.znode(path), path, path === open),
+        excerpt !== null && h("div", { class: "hint mono" }, marked(excerpt, query.text)),
       ),
-      excerpt !== null && h("div", { class: "hint mono" }, marked(excerpt, query.text)),
-    ),
-  );
+    );
   return h(
     Fragment,
     null,

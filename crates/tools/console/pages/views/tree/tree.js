@@ -7,7 +7,7 @@
 import { usePoll } from "../../core/poll.js";
 import { go, links, parentOf, pathOf } from "../../core/route.js";
 import { Callout } from "../../kit/forms.js";
-import { classes, Fragment, h, useState } from "../../kit/view.js";
+import { classes, Fragment, h, useRef, useState } from "../../kit/view.js";
 import { Tabs } from "../../kit/widgets.js";
 import { Breadcrumb, PathForm, Title, useTitle } from "../../parts/common.js";
 import { StaleNote } from "../../parts/loaded.js";
@@ -19,7 +19,7 @@ import { OpenZnode } from "./znode.js";
 const TABS = ["Children", "Search", "Largest subtrees"];
 
 /**
- * Only the open znode's stat is polled. Its value and children load again when the stat changes.
+ * Only stats are polled. A value or a list of children loads again when its znode's stat changes.
  * Search results stay while the user opens one after another.
  * @param {{ route: Route }} props
  */
@@ -34,9 +34,10 @@ export function TreeView({ route }) {
   const isKnown = (stat !== null || failure !== null) && !isMissing;
   const epoch = `${live.recoveries} ${stat?.czxid} ${stat?.aversion}`;
 
-  const children = isKnown
-    ? h(ChildList, { key: path, path, version: `${epoch} ${stat?.pzxid} ${stat?.cversion}` })
-    : h("p", { class: "empty" }, isMissing ? "No children." : "Loading…");
+  const listed = useListed(path, live);
+  const children = listed
+    ? h(ChildList, { key: listed.path, ...listed, open: path })
+    : h("p", { class: "empty" }, "Loading…");
   const panels = [tab === TABS[0] && children, h(Search, { path }), h(Largest, { path })].map(
     (content, index) =>
       h(
@@ -78,6 +79,34 @@ export function TreeView({ route }) {
       ),
     ),
   );
+}
+
+/**
+ * The znode whose children are listed: the open one, or its parent if it has no children to show.
+ * A list stays while one of its children loads, so that it keeps its page, filter and focus.
+ * @param {string} open
+ * @param {Poll<Stat>} live
+ */
+function useListed(open, live) {
+  const last = useRef({ path: /** @type {string | null} */ (null), mzxid: "" }).current;
+  const stat = live.failure?.kind === "notFound" ? null : live.data;
+  if (stat || live.failure) {
+    last.path = stat?.numChildren ? open : parentOf(open);
+    // The list shows the open leaf's size.
+    last.mzxid = stat && last.path !== open ? stat.mzxid : "";
+  } else if (last.path !== open && last.path !== parentOf(open)) last.path = null;
+  const path = last.path ?? open;
+  const parent = usePoll("stat", { path }, { everyMs: path === open ? undefined : 1000 });
+  const { data, recoveries } = path === open ? live : parent;
+  const version = [
+    recoveries,
+    data?.czxid,
+    data?.aversion,
+    data?.pzxid,
+    data?.cversion,
+    last.mzxid,
+  ];
+  return last.path === null ? null : { path, version: version.join(" ") };
 }
 
 /** @type {(path: string) => Crumb[]} */

@@ -4,7 +4,7 @@
 /** @import { Revision } from "../../values/editor.js" */
 /** @import { VNode } from "../../vendor/preact.js" */
 import { call } from "../../core/api.js";
-import { bytes, counted, dateTime, number } from "../../core/format.js";
+import { bytes, counted, dateTime, decoded, number } from "../../core/format.js";
 import { useAction, usePoll } from "../../core/poll.js";
 import { nameOf } from "../../core/route.js";
 import { allowsWrites, announce, openDialog } from "../../core/state.js";
@@ -16,7 +16,8 @@ import { download } from "../../values/content.js";
 import { ValueEditor } from "../../values/editor.js";
 import { ValueCard } from "../../values/value-card.js";
 import { AclCard } from "./acl.js";
-import { CopyDialog, CreateDialog, DeleteDialog, ImportDialog } from "./dialogs.js";
+import { CopyDialog, CreateDialog, DeleteDialog } from "./dialogs.js";
+import { ImportDialog } from "./import.js";
 
 /** @param {{ path: string, stat: Stat | null, version: string }} props */
 export function OpenZnode({ path, stat, version }) {
@@ -37,7 +38,7 @@ export function OpenZnode({ path, stat, version }) {
     !isEphemeral && [
       write("Create child", h(CreateDialog, { parent: path, inherited: poll.data?.acl ?? null })),
       path !== "/" && write("Copy", h(CopyDialog, { from: path })),
-      write("Import", h(ImportDialog, { open: path })),
+      write("Import", h(ImportDialog, null)),
       h(Button, {
         label: "Export",
         class: "small",
@@ -62,7 +63,13 @@ export function OpenZnode({ path, stat, version }) {
     h("div", { class: "heading" }, h(Title, { title: path }), h("div", { class: "row" }, actions)),
     h(FailureNote, { failure: exporting.failure }),
     loaded(poll, (znode) => [
-      h(ValueCard, { value: znode.value, fileName: fileName(path), onEdit: () => edit(znode) }),
+      h(ValueCard, {
+        value: znode.value,
+        isNull: znode.isNull,
+        fileName: fileName(path),
+        onEdit: () => edit(znode),
+      }),
+      h(DecodedName, { name: nameOf(path) }),
       h(StatCard, stat ?? znode.stat),
       h(AclCard, { path, acl: znode.acl, aversion: znode.stat.aversion }),
     ]),
@@ -74,8 +81,9 @@ export function OpenZnode({ path, stat, version }) {
 const fileName = (path) => (path === "/" ? "root" : nameOf(path).slice(0, 100));
 
 /** @type {(path: string, znode: Znode) => Revision} */
-const revisionOf = (path, { value, stat: { czxid, version } }) => ({
+const revisionOf = (path, { value, isNull, stat: { czxid, version } }) => ({
   value,
+  isNull,
   replace: (value) => call("setData", { path, value, czxid, version }),
 });
 
@@ -86,6 +94,25 @@ async function exportTree(path) {
   const omitted =
     ephemerals > 0 ? ` The file omits ${counted(ephemerals, "ephemeral znode")}.` : "";
   announce(`Exported ${counted(znodes, "znode")}.${omitted}`);
+}
+
+/**
+ * A percent-encoded name. If it is a URL, as Dubbo's names are, its parameters are listed.
+ * @param {{ name: string }} props
+ */
+function DecodedName({ name }) {
+  const text = decoded(name);
+  if (text === name) return null;
+  const [, address = text, query] = text.match(/^([\w-]+:\/\/[^?]*)\?(.+)$/) ?? [];
+  const parameters = query?.split("&").map((pair) => pair.split(/=(.*)/));
+  /** @type {[string, string | null][] | undefined} */
+  const facts = parameters?.map(([key, value]) => [key, value || null]);
+  return h(
+    Card,
+    { title: "Decoded name" },
+    h("p", { class: "mono wraps" }, address),
+    facts && h(Facts, { facts }),
+  );
 }
 
 /** @param {Stat} stat */
