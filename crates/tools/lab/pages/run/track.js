@@ -77,7 +77,9 @@ export class Track {
    * @param {RecordedMessage} message
    */
   isDelayed({ sent, ended }) {
-    return (ended ?? this.recording.end) - sent > 12 * this.latency;
+    // The latencies of a replayed seed vary much more than those of a sandbox.
+    const factor = this.recording.roundTrip > 0 ? 2.5 : 12;
+    return (ended ?? this.recording.end) - sent > factor * this.latency;
   }
 
   /**

@@ -45,8 +45,11 @@ export function drawMessages(sheet) {
       xOf(track.shownUntil(message)),
       yOf(message.to) - (isCutShort ? 0.25 * gap : 0),
     ];
-    const waits = track.isDelayed(message) || message.ended === null;
-    const { d, angle } = route({ x1, y1, x2, y2, waits, isEndless: message.ended === null }, gap);
+    const waits = (track.isDelayed(message) || message.ended === null) && x2 - x1 >= 60;
+    // Messages that wait for different receivers do so at different heights.
+    const lanesAway = Math.min(4, Math.round((yOf(message.to) - y1) / gap));
+    const waitsAt = waits ? y1 + gap * (0.1 + 0.2 * lanesAway) : null;
+    const { d, angle } = route({ x1, y1, x2, y2, waitsAt, isEndless: message.ended === null });
     const { text, key } = describeTrip(scene, trips.get(tripOf(index)) ?? []);
     // A broadcast and the responses to it each get one label.
     const moment = Math.round((message.sent - timeline.start) / (timeline.idle / 4));
@@ -54,11 +57,15 @@ export function drawMessages(sheet) {
     if (!named.has(group) && message.sent >= start && (key || !track.isSwarm)) {
       named.add(group);
       // Between two lanes, a label covers neither.
-      const ys = [0.5, 1.5, 0.25, 0.7]
+      const onArrow = [0.5, 1.5, 2.5, 0.3, 0.7]
         .map((share) => y1 + gap * share)
         .filter((y) => (y - y1) / (y2 - y1) < 1);
-      const x = x1 + Math.min(60, ((x2 - x1) * gap) / (y2 - y1) / 2) - textWidth(text, 10.5) / 2;
-      sheet.label({ text, kind: "name", at: message.sent, x, ys, key });
+      const slope = waits ? 0 : (x2 - x1) / (y2 - y1);
+      const [ys, x] =
+        waitsAt === null
+          ? [onArrow, x1 + (slope * gap) / 2 - textWidth(text, 10.5) / 2]
+          : [[waitsAt], x1 + 30];
+      sheet.label({ text, kind: "name", at: message.sent, x, ys, slope, key });
     }
     return h(
       "g",
@@ -106,20 +113,18 @@ function describeTrip({ track, highlights }, indexes) {
 }
 
 /**
- * The path of an arrow, and its direction at the tip. A straight arrow of great length would hide
- * its sender's lane, so it leaves the lane at once, and waits beside it.
- * @param {{ x1: number, y1: number, x2: number, y2: number, waits: boolean,
+ * The path of an arrow, and its direction at the tip. The straight arrow of a delayed message would
+ * hide its sender's lane, so it leaves the lane at once, and waits beside it at the height `waitsAt`.
+ * @param {{ x1: number, y1: number, x2: number, y2: number, waitsAt: number | null,
  *   isEndless: boolean }} ends
- * @param {number} gap The distance to the next lane in the arrow's direction.
  */
-function route({ x1, y1, x2, y2, waits, isEndless }, gap) {
-  if (!waits || x2 - x1 < 60)
+function route({ x1, y1, x2, y2, waitsAt, isEndless }) {
+  if (waitsAt === null)
     return { d: `M${x1} ${y1}L${x2} ${y2}`, angle: Math.atan2(y2 - y1, x2 - x1) };
-  const y = y1 + 0.3 * gap;
   // Browsers compute every dash of a line, even far outside the window.
   const [from, to] = [Math.max(x1, -2000), Math.min(x2, 6000)];
   return {
-    d: `M${from} ${y1}L${from + 20} ${y}H${to - 14}L${to} ${isEndless ? y : y2}`,
-    angle: Math.atan2(y2 - y, 14),
+    d: `M${from} ${y1}L${from + 20} ${waitsAt}H${to - 14}L${to} ${isEndless ? waitsAt : y2}`,
+    angle: Math.atan2(y2 - waitsAt, 14),
   };
 }

@@ -70,7 +70,7 @@ export function History({ scene, verdict }) {
  * @param {string} verdict
  */
 export function wholeHistory(shown, verdict) {
-  const scene = { ...shown, cursor: shown.timeline.end, selected: null };
+  const scene = { ...shown, cursor: shown.timeline.end, since: 0, selected: null };
   const proof = provenViolation(scene, verdict)?.violation?.operations ?? [];
   const layout = { ...arrange(scene, proof, Infinity), scrolled: 0 };
   return draw(scene, layout, { width: 0, height: ROW * layout.clients.length, scale: 1 });
@@ -126,7 +126,9 @@ function draw(scene, { bars, clients, length, proof, gutter, scrolled }, { width
         class: classes(
           "operation",
           outcomeAt(operations[index], cursor),
-          proof.includes(index) && "proof",
+          proof.includes(index)
+            ? "proof"
+            : (operations[index].returned ?? Infinity) < scene.since && "earlier",
           index === selectedIndex(scene, "operation") && "selected",
         ),
         ...highlight(scene, `operation ${index}`),

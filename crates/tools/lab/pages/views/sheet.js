@@ -33,7 +33,9 @@ const COMMAND_GAP = 20;
 /**
  * A label starts at `x`, at the first of the heights `ys` that is free; otherwise it is left out.
  * A label with the `key` of a highlight is never left out. `at` is the time of its event.
- * @typedef {{ text: string, kind: string, at: number, x: number, ys: number[], key?: string }} Label
+ * At the other heights, it moves to the right by `slope` for each unit, to stay on its arrow.
+ * @typedef {{ text: string, kind: string, at: number, x: number, ys: number[], slope?: number,
+ *   key?: string }} Label
  */
 /**
  * @typedef {object} Sheet
@@ -109,7 +111,7 @@ export function drawSheet(scene, lanes, { zoom, left, width, height, isWhole = f
     .filter(isMarked)
     .map((label) => placeHighlight(label, space, width, height));
   // A chapter's sheet is its window. It labels only the past, and only where the label fits.
-  const isChapter = scene.highlights.size > 0 && !isWhole;
+  const isChapter = scene.fields !== null && !isWhole;
   const fits = (/** @type {Label} */ { at, x, text }) =>
     at <= scene.cursor && x >= 0 && x + textWidth(text, 10.5) <= width;
   const texts = labels
@@ -130,10 +132,11 @@ export function drawSheet(scene, lanes, { zoom, left, width, height, isWhole = f
  * @param {Label} label
  * @param {LabelSpace} space
  */
-function placeLabel({ text, kind, x, ys }, space) {
+function placeLabel({ text, kind, x, ys, slope = 0 }, space) {
   const width = textWidth(text, 10.5) + 4;
-  const y = ys.find((y) => space.claim({ x: x + width / 2, y, width, height: 11 }));
-  return y !== undefined && drawText(text, { x, y: y + 3.5, class: `label ${kind}` });
+  const boxes = ys.map((y) => ({ x: x + slope * (y - ys[0]) + width / 2, y, width, height: 11 }));
+  const box = boxes.find((each) => space.claim(each));
+  return box && drawText(text, { x: box.x - width / 2, y: box.y + 3.5, class: `label ${kind}` });
 }
 
 /**
@@ -143,12 +146,12 @@ function placeLabel({ text, kind, x, ys }, space) {
  * @param {number} right
  * @param {number} bottom
  */
-function placeHighlight({ text, kind, x, ys, key }, space, right, bottom) {
+function placeHighlight({ text, kind, x, ys, slope = 0, key }, space, right, bottom) {
   if (x > right + LEAD) return null;
   const [width, height] = [textWidth(text, 11) + 12, 15];
   const boxes = [0, 1, -1, 2, -2, 3, -3].flatMap((lines) =>
     ys.map((y) => ({
-      x: clamp(x, 5, right - width) + width / 2,
+      x: clamp(x + slope * (y - ys[0]), 5, right - width) + width / 2,
       y: clamp(y + lines * height, TOP + 6, bottom - 9),
       width,
       height,
@@ -211,8 +214,8 @@ function drawLane(sheet, { member, y, phases }) {
     const until = shown[index + 1]?.at ?? end;
     const [x1, x2] = [xOf(Math.max(start, at)), xOf(until)];
     // A chapter repeats the role at the left edge of its window.
-    const x = scene.highlights.size > 0 ? Math.max(x1, 0) : x1;
-    const isNamed = at >= start || start === scene.timeline.start || scene.highlights.size > 0;
+    const x = scene.fields !== null ? Math.max(x1, 0) : x1;
+    const isNamed = at >= start || start === scene.timeline.start || scene.fields !== null;
     if (kind === "server" && isNamed && x2 - x > 12 && until - at > COMMAND_GAP) {
       const text = describeRole(state);
       sheet.label({ text, kind: `phase tone-${tone}`, at, x: x + 3, ys: [y - 9, y + 10] });

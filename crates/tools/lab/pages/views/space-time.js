@@ -45,7 +45,7 @@ export function SpaceTime({ scene, timeWindow, hasStatus }) {
   }, [left, length, scale, width]);
 
   // A chapter's labels must stay inside its window, so its sheet is no larger than that.
-  const stride = highlights.size > 0 ? 0 : STRIDE;
+  const stride = scene.fields ? 0 : STRIDE;
   const origin = stride > 0 ? Math.floor(left / stride) * stride : left;
   const results = track.recording.operations.filter(
     ({ returned }) => returned !== null && returned <= cursor,

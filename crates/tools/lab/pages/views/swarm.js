@@ -127,11 +127,12 @@ function minority(blocked) {
  */
 function census(states, cutOff) {
   const roles = [...new Map(states.map(({ role, tone }) => [role, tone]))].sort();
+  const isSpreading = roles.some(([role]) => role === "informed");
   const counts = roles.map(([role, tone]) => ({
     mark: SYMBOLS[tone],
     tone,
     role,
-    text: `${states.filter((state) => state.role === role).length} ${role}`,
+    text: `${states.filter((state) => state.role === role).length} ${role === "alive" && isSpreading ? "not informed" : role}`,
   }));
   return cutOff > 0
     ? [...counts, { mark: "◌", tone: "failed", role: "", text: `${cutOff} cut off` }]

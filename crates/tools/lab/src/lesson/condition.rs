@@ -67,9 +67,12 @@ impl ConditionEvaluator<'_> {
                 found.map(|(index, (at, _))| vec![highlight(format!("sync {index}"), *at)])
             }
             "said" => {
-                let mut notes = recording.notes.iter().enumerate();
-                let found = notes.find(|(_, it)| it.at >= self.since && it.text.contains(rest));
-                found.map(|(index, note)| vec![highlight(format!("note {index}"), note.at)])
+                let (notes, mut members) = (recording.notes.iter().enumerate(), BTreeSet::new());
+                let found = notes
+                    .filter(|(_, it)| it.at >= self.since && it.text.contains(rest))
+                    .filter(|(_, it)| members.insert(it.member))
+                    .map(|(index, note)| highlight(format!("note {index}"), note.at));
+                Some(found.collect::<Vec<_>>()).filter(|found| !found.is_empty())
             }
             "znode" => find_znode(&recorder, rest),
             "op" => find_operation(&recorder, rest)?,
