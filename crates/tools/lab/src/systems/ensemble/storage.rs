@@ -94,7 +94,7 @@ impl ExternalStorageModel {
                 self.trace_state(now);
                 let about = "Accepts a write, or rejects an old token.";
                 let view =
-                    MessageDescription::new("stored", about).with(&[("accepted", &is_accepted)]);
+                    MessageDescription::new("reply", about).with(&[("accepted", &is_accepted)]);
                 (self.member, client, view, WriteStage::Returns { is_accepted })
             }
             WriteStage::Returns { is_accepted } => {
