@@ -214,6 +214,22 @@ impl Paxos {
         leader.ask_missing_promises(state, out);
         leader.reconfigure_from_files(state, out);
         self.hand_over_to_preferred(preferred, now, out);
+        self.disconnect_silent_followers(now, out);
+    }
+
+    /// See [`replication::ReplicationLimits::follower_timeout`]. A member that is catching up serves
+    /// no clients, and may need longer for one message.
+    fn disconnect_silent_followers(&mut self, now: Time, out: &mut Vec<Output>) {
+        let Role::Leading(leader) = &self.role else { return };
+        let timeout = self.core.config.limits.follower_timeout();
+        let silent = leader.peers.iter().filter(|(_, progress)| {
+            progress.has_caught_up() && now.since(progress.last_contact) >= timeout
+        });
+        let links: Vec<_> = silent.filter_map(|(node, _)| self.core.links.link_to(*node)).collect();
+        for link in links {
+            let reason = format!("no response for {} ms", timeout.as_millis());
+            self.close_with_reason(link, reason, now, out);
+        }
     }
 
     /// Handles a request from a replica's service. During a handover the request is dropped; the

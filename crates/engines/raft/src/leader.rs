@@ -204,6 +204,22 @@ impl Raft {
         state.timers.set(TimerKind::Heartbeat, now + limits.heartbeat);
         leader.begin_heartbeat_round(state, true, now, out);
         self.reconfigure_from_files(out);
+        self.disconnect_silent_followers(now, out);
+    }
+
+    /// See [`replication::ReplicationLimits::follower_timeout`]. A member that is catching up serves
+    /// no clients, and may need longer for one message.
+    fn disconnect_silent_followers(&mut self, now: Time, out: &mut Vec<Output>) {
+        let Role::Leader(leader) = &self.role else { return };
+        let timeout = self.core.config.limits.follower_timeout();
+        let silent = leader.peers.iter().filter(|(_, progress)| {
+            progress.has_caught_up() && now.since(progress.last_contact) >= timeout
+        });
+        let links: Vec<_> = silent.filter_map(|(node, _)| self.core.links.link_to(*node)).collect();
+        for link in links {
+            let reason = format!("no response for {} ms", timeout.as_millis());
+            self.close_with_reason(link, reason, now, out);
+        }
     }
 
     /// Handles a follower's response to an `Append`.

@@ -93,6 +93,16 @@ pub struct ReplicationLimits {
 }
 
 impl ReplicationLimits {
+    /// How long a leader waits for a follower that had caught up, before it disconnects it.
+    ///
+    /// A follower that still receives the leader's messages keeps serving, even if its own are
+    /// lost. The leader would expire the sessions of its clients without their knowledge. The value
+    /// is the longest time that a follower waits for its leader.
+    #[must_use]
+    pub fn follower_timeout(&self) -> Duration {
+        self.election_timeout * 2
+    }
+
     /// Whether a leader with `uncommitted` bytes in flight must refuse an item of `size` bytes.
     /// `overhead` is the number of bytes that a frame adds to the item.
     #[must_use]

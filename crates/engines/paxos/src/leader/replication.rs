@@ -89,10 +89,12 @@ impl Progress {
 
     /// Whether the member is responsive, has caught up and may vote.
     pub(crate) fn is_synced(&self) -> bool {
-        self.state == ReplicationState::Streaming
-            && self.joins_at.is_none()
-            && !self.is_silent
-            && self.votes
+        self.has_caught_up() && !self.is_silent && self.votes
+    }
+
+    /// Whether it has caught up on its current connection, and so may be serving clients.
+    pub(crate) fn has_caught_up(&self) -> bool {
+        self.state == ReplicationState::Streaming && self.joins_at.is_none()
     }
 
     /// Updates this record when a heartbeat is due.

@@ -163,3 +163,8 @@ fn a_late_read_response_of_an_earlier_leader_is_ignored() {
         (None, Some(0))
     );
 }
+
+#[test]
+fn a_follower_that_cannot_send_stops_serving() {
+    scenarios::follower_that_cannot_send_stops_serving::<Setup>();
+}

@@ -260,3 +260,8 @@ fn a_sync_is_a_barrier_a_leader_that_is_cut_off_answers_none() {
     cluster.advance_time(ms(500));
     assert!(cluster.read_position(1, read).is_some_and(|at| at >= 1));
 }
+
+#[test]
+fn a_follower_that_cannot_send_stops_serving() {
+    scenarios::follower_that_cannot_send_stops_serving::<Setup>();
+}

@@ -3,7 +3,7 @@
 use super::chaos::{self, RandomRun};
 use super::{Cluster, ClusterHarness, ClusterProtocol, ms, text_item};
 use base::{NodeId, Zxid};
-use broadcast::{Input, LinkId, LogBase, ReadLevel};
+use broadcast::{Input, LinkId, LogBase, ReadLevel, ServingRole};
 use bytes::Bytes;
 use replication::{EngineMessage, HandshakeGreeting};
 
@@ -133,6 +133,29 @@ pub fn silent_connection_times_out<P: ClusterProtocol>() {
     let link = cluster.dial_without_greeting(2, 1);
     cluster.advance_time(ms(6_000));
     assert_refused(&mut cluster, link, "handshake timed out");
+}
+
+/// A follower or a learner whose messages are lost stops serving, although it could still receive
+/// the leader's. It serves again when its messages arrive.
+pub fn follower_that_cannot_send_stops_serving<P: ClusterProtocol>() {
+    for mute in [3, 4] {
+        let mut cluster = Cluster::<P>::empty(&[1, 2, 3], &[4]);
+        (1..=4).for_each(|id| cluster.start(id));
+        cluster.make_primary(1);
+        let timeout = P::new(&[1], &[]).election_timeout();
+        let serves =
+            |cluster: &Cluster<P>| cluster.nodes()[&mute].view != ServingRole::WithoutQuorum;
+        (1..=4).for_each(|id| cluster.net.block(mute, id));
+        cluster.advance_time(timeout * 3 / 2);
+        assert!(serves(&cluster), "{mute} stops too early");
+        cluster.advance_time(timeout);
+        assert!(!serves(&cluster), "{mute} keeps serving");
+        cluster.propose(1, &["a"]);
+        cluster.heal();
+        cluster.run_until("it serves again", serves);
+        cluster.assert_all_applied(&["a"]);
+        assert_eq!(cluster.primary(), Some(1));
+    }
 }
 
 /// Reads of both levels see the last commit at the leader, the followers and a learner.

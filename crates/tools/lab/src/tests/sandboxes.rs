@@ -90,6 +90,19 @@ fn a_client_moves_to_another_server_and_keeps_its_session() {
 }
 
 #[test]
+fn a_client_keeps_its_session_if_its_server_can_only_send_or_only_receive() {
+    for (engine, server) in ENGINES.into_iter().flat_map(|it| [1, 2, 3].map(|id| (it, id))) {
+        let connect = format!("connect A {server}");
+        for cut in [format!("cut {server} 1,2,3"), format!("cut 1,2,3 {server}")] {
+            let commands = [(3_000, &*connect), (3_500, &*cut)];
+            let notes = record(engine, 10_000, &commands).notes;
+            let expiry = notes.iter().find(|note| note.text.contains("expired"));
+            assert!(expiry.is_none(), "{engine}, {cut}: {expiry:?}");
+        }
+    }
+}
+
+#[test]
 fn only_the_messages_of_an_idle_ensemble_are_routine() {
     let counts = |engine, commands: &[(u64, &str)]| {
         let recording = record(engine, 9_000, commands);
