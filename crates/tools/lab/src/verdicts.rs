@@ -68,13 +68,13 @@ pub(crate) const SESSION_GUARANTEES: [ModelDescription; 4] = [
     (
         ConsistencyModel::ReadYourWrites,
         "read your writes",
-        "A client never reads an older value than it has written.",
+        "A client never reads a value that the replicas order before its own write.",
         "A client reads an older value than it has written",
     ),
     (
         ConsistencyModel::MonotonicReads,
         "monotonic reads",
-        "A client never reads an older value than it has read before.",
+        "A client never reads a value that the replicas order before one that it has read.",
         "A client reads an older value than before",
     ),
     (

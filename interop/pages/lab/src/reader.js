@@ -163,18 +163,26 @@ export class Reader {
     assert.deepEqual(await this.page.evaluate(findHiddenHighlights, highlights), [], caption);
   }
 
-  /** Fails if the page scrolls, or a drawing has a coordinate that is not a number. */
+  /** Fails if the page scrolls, a button or a counter is cut off, or a drawing has a coordinate that is not a number. */
   async checkLayout() {
     const faults = await this.page.evaluate(() => {
       const { scrollWidth, scrollHeight } = document.documentElement;
       return {
         scrolls: scrollWidth > innerWidth || scrollHeight > innerHeight,
+        cutOff: [...document.querySelectorAll(".bar button, .counters dd")]
+          .filter((element) => {
+            const [own, panel] = [element, element.closest(".panel") ?? element].map((each) =>
+              each.getBoundingClientRect(),
+            );
+            return own.right > panel.right + 1 || own.bottom > panel.bottom + 1;
+          })
+          .map(({ textContent }) => textContent),
         invalid: [...document.querySelectorAll(".drawing")].some(({ innerHTML }) =>
           /NaN|undefined|Infinity/.test(innerHTML),
         ),
       };
     });
-    assert.deepEqual(faults, { scrolls: false, invalid: false });
+    assert.deepEqual(faults, { scrolls: false, cutOff: [], invalid: false });
   }
 }
 

@@ -140,6 +140,21 @@ export const viewTests = [
     },
   },
   {
+    name: "a comparison and a sandbox fit windows of several sizes",
+    options: { reducedMotion: "reduce" },
+    async body(reader) {
+      const commands = ["3000000 write A 1", "3500000 crash leader", "4000000 partition 1"];
+      for (const systems of [["raft", "zab"], ["zab"]]) {
+        const run = { ...reader.sandbox("zab"), systems, commands, until: 5_000_000 };
+        await reader.open(formatLink({ run }, run.until));
+        for (const viewport of [{ width: 1400, height: 900 }, { width: 1024, height: 768 }, TABLET]) {
+          await reader.page.setViewportSize(viewport);
+          await reader.checkLayout();
+        }
+      }
+    },
+  },
+  {
     name: "a swarm of 200 members fits a tablet",
     options: { viewport: TABLET },
     async body(reader) {

@@ -213,6 +213,10 @@ types! {
         /// The number of existing znodes whose value differs but is kept, because `overwrite` is
         /// off.
         kept: u64,
+        /// What the operator must know about the result.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        #[cfg_attr(test, ts(optional))]
+        warning: Option<String>,
     }
 
     /// Copies a subtree with its ACLs, but without ephemeral znodes. `to` must not exist.

@@ -109,7 +109,7 @@ fn describe_lock<'a>(
             None => false,
         };
         holders = if has_only_holders { total } else { holders };
-        let (mut contenders, mut writer) = (Vec::new(), None);
+        let (mut contenders, mut writer, mut has_session) = (Vec::new(), None, false);
         for (read, name, mut state) in reads {
             let (data, stat) = match read.await {
                 // Skip a contender that is unreadable or has just left. The others keep their
@@ -118,6 +118,7 @@ fn describe_lock<'a>(
                 result => result.map_err(failure_at_path(&path))?,
             };
             let session = stat.ephemeral_owner;
+            has_session |= session != 0;
             if state == ContenderState::Holder && name.contains("__WRIT__") {
                 writer = Some(session);
             }
@@ -136,6 +137,11 @@ fn describe_lock<'a>(
                 client: session_list.sessions.get(&session).and_then(|it| it.client.clone()),
                 label: String::from_utf8_lossy(&data[..data.len().min(LABEL_BYTES)]).into_owned(),
             });
+        }
+        // A persistent znode blocks a real queue, but alone it only has a similar name.
+        if contenders.len() == total && !has_session {
+            let (kind, contenders) = (LockKind::Unknown, Vec::new());
+            return Ok(Lock { path, kind, total: 0, holders: 0, waiters: 0, contenders });
         }
         Ok(Lock { path, kind, total, holders, waiters, contenders })
     }

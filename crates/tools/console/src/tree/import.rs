@@ -57,6 +57,9 @@ pub(crate) async fn copy(
 struct Plan {
     znodes: Vec<PreviewedZnode>,
     writes: Vec<ImportWrite>,
+    /// For each znode, its next sequence number afterwards, and the highest number in the name of a
+    /// child that is created.
+    counters: BTreeMap<String, (i64, Option<i64>)>,
     /// Covers each action, what it writes, and the revision that it overwrites.
     hasher: DefaultHasher,
 }
@@ -126,6 +129,7 @@ impl Plan {
         (&path, action, is_ephemeral, &data, &entry.acl).hash(&mut self.hasher);
         replaced.map(|stat| stat.mzxid).hash(&mut self.hasher);
         self.znodes.push(PreviewedZnode { path: path.clone(), action, is_ephemeral });
+        self.track_counters(&path, existing.as_ref().map(|(_, stat)| stat));
         let acl = match action {
             ImportAction::Create => to_client_acl(&path, entry.acl)?,
             ImportAction::Overwrite => Vec::new(),
@@ -138,6 +142,34 @@ impl Plan {
         Ok(())
     }
 
+    fn track_counters(&mut self, path: &str, existing: Option<&Stat>) {
+        // The cversion counts each child when it is created, and again when it is deleted.
+        let creates = |stat: &Stat| (i64::from(stat.cversion) + i64::from(stat.num_children)) / 2;
+        if let Some((next, highest)) = self.counters.get_mut(parent(path))
+            && existing.is_none()
+        {
+            let number = wire::split_sequential(path).map(|(_, number)| i64::from(number));
+            (*next, *highest) = (*next + 1, number.max(*highest));
+        }
+        self.counters.insert(path.to_owned(), (existing.map_or(0, creates), None));
+    }
+
+    /// No request sets a sequence counter, so a queue that is imported may collide with itself.
+    fn counter_warning(&self) -> Option<String> {
+        let mut lagging =
+            self.counters.iter().filter(|(_, (next, highest))| *highest >= Some(*next));
+        let (path, _) = lagging.next()?;
+        let others = match lagging.count() {
+            0 => String::new(),
+            count => format!(" and {count} more"),
+        };
+        Some(format!(
+            "The children of {path}{others} have higher numbers than their parent's sequence \
+             counter. New sequential znodes there would fail, or sort first. To restore a queue with \
+             its counter, use `quorate backup` and `quorate restore`."
+        ))
+    }
+
     fn counts(&self) -> ImportSummary {
         let count = |action| self.znodes.iter().filter(|it| it.action == action).count() as u64;
         ImportSummary {
@@ -145,6 +177,7 @@ impl Plan {
             changed: count(ImportAction::Overwrite),
             unchanged: count(ImportAction::Unchanged),
             kept: count(ImportAction::Keep),
+            warning: self.counter_warning(),
         }
     }
 

@@ -74,7 +74,7 @@ pub(super) const ZAB: SystemDefinition = SystemDefinition {
         },
         Invariant {
             name: "sessions",
-            about: "No session expires while its client is in contact.",
+            about: "A leader expires a session only after its timeout without contact with the client.",
             rules: &["session"],
         },
     ],

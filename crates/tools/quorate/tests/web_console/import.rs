@@ -159,3 +159,36 @@ fn a_read_only_console_previews_without_a_transaction() {
     assert_eq!(console.ok("planImport", request("/a", &json!({ "": open(None) })))["created"], 1);
     assert_eq!(zxid("/after"), before + 1);
 }
+
+#[test]
+fn a_warning_names_a_queue_whose_new_entries_would_collide() {
+    let server = Server::start().unwrap();
+    let console = Console::start(server.address(), &["--allow-writes"]);
+    let queue = |first: u32| {
+        let mut znodes = json!({ "": open(None) });
+        for number in first..first + 2 {
+            znodes[format!("/entry-{number:010}")] = open(None);
+        }
+        znodes
+    };
+    let next_name = |parent: &str| {
+        let create = console.client.create(&format!("{parent}/entry-"), "");
+        console.runtime.block_on(create.mode(ZnodeMode::PersistentSequential).into_future())
+    };
+    assert_eq!(console.ok("import", request("/whole", &queue(0)))["warning"], Value::Null);
+    assert!(next_name("/whole").is_ok());
+    // The counter of an existing parent includes its earlier children.
+    assert_eq!(console.ok("planImport", request("/whole", &queue(3)))["warning"], Value::Null);
+
+    let consumed = request("/consumed", &queue(1));
+    let copy = json!({ "from": "/consumed", "to": "/copy" });
+    for (call, arguments, path) in [
+        ("planImport", consumed.clone(), "/consumed"),
+        ("import", consumed, "/consumed"),
+        ("copy", copy, "/copy"),
+    ] {
+        let warning = console.ok(call, arguments)["warning"].to_string();
+        assert!(warning.contains(&format!("children of {path} have")), "{warning}");
+    }
+    assert_eq!(next_name("/consumed").err(), Some(quorate_client::Error::NodeExists));
+}

@@ -33,6 +33,8 @@ fn only_the_znodes_of_recipes_are_shown_as_locks() {
     assert_eq!(column(&locks["locks"][0]["contenders"], "isHolder"), json!([true, false]));
     assert_eq!(states(&console, "/lock"), json!([1, 2, [false, false, false]]));
     assert_eq!(states(&console, "/providers"), json!([0, 0, []]));
+    console.run(console.client.create("/providers/lock-2024010112", ""));
+    assert_eq!(states(&console, "/providers"), json!([0, 0, []]));
 }
 
 #[test]

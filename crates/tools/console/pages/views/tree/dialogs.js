@@ -51,12 +51,17 @@ export function CreateDialog({ parent, inherited }) {
 /** @param {{ from: string }} props */
 export function CopyDialog({ from }) {
   const [text, setText] = useState(`${from}-copy`);
+  const [warning, setWarning] = useState("");
   /** @param {() => boolean} isOpen */
   async function run(isOpen) {
     const to = typedPath(text);
-    const { created } = await call("copy", { from, to });
+    setWarning("");
+    const { created, warning } = await call("copy", { from, to });
+    const message = `Copied ${counted(created, "znode")} to ${to}.`;
+    // The dialog stays open, since an announcement would vanish before it is read.
+    if (warning) return setWarning(`${message} ${warning}`);
     if (isOpen()) go(links.znode(to));
-    return `Copied ${counted(created, "znode")} to ${to}.`;
+    return message;
   }
   return h(
     ActionDialog,
@@ -68,6 +73,7 @@ export function CopyDialog({ from }) {
       "The destination must not exist. The copy has the same values and ACLs, but no " +
         "ephemeral znodes.",
     ),
+    warning && h(Callout, { mood: "warn", role: "status" }, warning),
   );
 }
 

@@ -113,7 +113,7 @@ function sourceOf(file) {
 }
 
 /** @param {{ plan: ImportPreview }} props */
-function Preview({ plan: { created, changed, unchanged, kept, znodes } }) {
+function Preview({ plan: { created, changed, unchanged, kept, znodes, warning } }) {
   const [offset, onChange] = useState(0);
   /** @param {PreviewedZnode} znode */
   const pathCell = ({ path, isEphemeral }) => [
@@ -148,6 +148,7 @@ function Preview({ plan: { created, changed, unchanged, kept, znodes } }) {
         ],
       }),
     ),
+    warning && h(Callout, { mood: "warn", role: "status" }, warning),
     h("div", { key: offset, class: "long-list" }, rows),
     h(RangePager, { offset, size: PAGE, total: znodes.length, unit: "Znodes", onChange }),
   );
