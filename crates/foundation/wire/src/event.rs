@@ -21,6 +21,7 @@ pub enum EventType {
 const STATE_SYNC_CONNECTED: i32 = 3;
 
 /// Appends the payload of an event frame (without the frame's length).
+#[inline]
 pub fn encode_event(out: &mut Vec<u8>, zxid: i64, event: EventType, path: &str) {
     ReplyHeader { xid: xid::NOTIFICATION, zxid, err: 0 }.encode(out);
     put_int(out, event as i32);

@@ -170,6 +170,7 @@ pub struct AuthIds<'a> {
 }
 
 impl<'a> AuthIds<'a> {
+    #[inline]
     pub(super) fn decode(r: &mut Reader<'a>) -> Result<Option<AuthIds<'a>>, Error> {
         let Some(length) = r.rest().first_chunk().map(|head| i32::from_be_bytes(*head)) else {
             return r.int().map(|_| None);
