@@ -435,7 +435,11 @@ znodes: Array<PreviewedZnode>, fingerprint: string, created: number, changed: nu
  * The number of existing znodes whose value differs but is kept, because `overwrite` is
  * off.
  */
-kept: number, };
+kept: number,
+/**
+ * What the operator must know about the result.
+ */
+warning?: string, };
 
 /**
  * A znode at the destination of an import.
@@ -459,7 +463,11 @@ export type ImportSummary = { created: number, changed: number, unchanged: numbe
  * The number of existing znodes whose value differs but is kept, because `overwrite` is
  * off.
  */
-kept: number, };
+kept: number,
+/**
+ * What the operator must know about the result.
+ */
+warning?: string, };
 
 /**
  * Copies a subtree with its ACLs, but without ephemeral znodes. `to` must not exist.

@@ -147,7 +147,11 @@ export const viewTests = [
       for (const systems of [["raft", "zab"], ["zab"]]) {
         const run = { ...reader.sandbox("zab"), systems, commands, until: 5_000_000 };
         await reader.open(formatLink({ run }, run.until));
-        for (const viewport of [{ width: 1400, height: 900 }, { width: 1024, height: 768 }, TABLET]) {
+        for (const viewport of [
+          { width: 1400, height: 900 },
+          { width: 1024, height: 768 },
+          TABLET,
+        ]) {
           await reader.page.setViewportSize(viewport);
           await reader.checkLayout();
         }
