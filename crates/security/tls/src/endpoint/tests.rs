@@ -212,7 +212,15 @@ async fn names_are_checked_on_both_sides() {
     let strict = Options { check_client_name: true, ..server };
     check(strict.clone(), client, "zk1.example", OK).await;
     let refused = (refused.1, refused.0);
-    check(strict, elsewhere, "zk1.example", refused).await;
+    check(strict.clone(), elsewhere, "zk1.example", refused).await;
+
+    let name =
+        crate::host_verification::verified_reverse_name(HERE).await.expect("loopback has a name");
+    let named = authority.options(Some(authority.sign(&[&name], |_| {})));
+    for (reverse_lookup, expected) in [(true, OK), (false, refused)] {
+        let server = Options { reverse_lookup, ..strict.clone() };
+        check(server, named.clone(), "zk1.example", expected).await;
+    }
 }
 
 #[tokio::test]
