@@ -36,7 +36,6 @@ fn client_of(recording: &Recording, session: SessionId) -> Option<&str> {
     clients.find(|client| client.states.iter().any(has_it)).map(|client| &*client.id)
 }
 
-#[expect(clippy::wildcard_enum_match_arm, reason = "the other events are the same for all engines")]
 fn describe_ensemble_event(engine: EngineKind, event: &Event) -> Option<String> {
     use EngineKind::{Paxos, Raft, Totem, Zab};
     let ids = |nodes: &[NodeId]| comma_separated(nodes.iter().map(|node| node.0));
