@@ -98,11 +98,7 @@ impl MemberDriver {
                  from the others until a snapshot is complete"
             );
         }
-        let is_message = |fact: &mut LinkEvent| {
-            matches!(fact, LinkEvent::Received { .. } | LinkEvent::UdpReadable)
-        };
-        self.deferred_messages.extend(facts.extract_if(.., is_message));
-        self.deferred_messages.retain(|fact| !self.peers.is_obsolete(fact));
+        defer_messages(facts, &mut self.deferred_messages, |fact| self.peers.is_obsolete(fact));
     }
 
     /// Has the server restart if it was waiting for this snapshot to do so.
@@ -161,6 +157,19 @@ impl MemberDriver {
             self.begin_memory_restart(used);
         }
     }
+}
+
+/// Moves the messages from `facts` to `deferred`, and drops the earlier ones of closed links. A new
+/// message is always kept: its link may look closed only because `facts` has yet to open it.
+fn defer_messages(
+    facts: &mut Vec<LinkEvent>,
+    deferred: &mut Vec<LinkEvent>,
+    is_obsolete: impl Fn(&LinkEvent) -> bool,
+) {
+    deferred.retain(|fact| !is_obsolete(fact));
+    let is_message =
+        |fact: &mut LinkEvent| matches!(fact, LinkEvent::Received { .. } | LinkEvent::UdpReadable);
+    deferred.extend(facts.extract_if(.., is_message));
 }
 
 /// The memory of the process, and what explains it.
@@ -228,7 +237,17 @@ const WASTED_PERCENT: usize = 35;
 
 #[cfg(test)]
 mod tests {
-    use super::{MemoryUsage, TreeGrowthLimiter};
+    use super::{LinkEvent, MemoryUsage, TreeGrowthLimiter, defer_messages};
+    use broadcast::LinkId;
+
+    #[test]
+    fn first_message_of_a_link_that_is_not_open_yet_is_deferred_and_not_dropped() {
+        let received = |link| LinkEvent::Received { link: LinkId(link), bytes: "hello".into() };
+        let (mut facts, mut deferred) = (vec![received(2)], vec![received(1)]);
+        defer_messages(&mut facts, &mut deferred, |_| true);
+        assert!(facts.is_empty());
+        assert!(matches!(deferred[..], [LinkEvent::Received { link: LinkId(2), .. }]));
+    }
 
     /// The size at which the tree is stopped after each pair of process size and tree size.
     fn stops<const N: usize>(sizes: [(usize, usize); N]) -> [Option<usize>; N] {
