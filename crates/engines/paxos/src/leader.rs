@@ -217,7 +217,7 @@ impl Paxos {
         self.disconnect_silent_followers(now, out);
     }
 
-    /// See [`replication::ReplicationLimits::follower_timeout`]. A member that is catching up serves
+    /// See [`crate::ReplicationLimits::follower_timeout`]. A member that is catching up serves
     /// no clients, and may need longer for one message.
     fn disconnect_silent_followers(&mut self, now: Time, out: &mut Vec<Output>) {
         let Role::Leading(leader) = &self.role else { return };

@@ -69,7 +69,7 @@ fn a_message_keeps_its_id_from_sending_to_delivery() -> Result<(), Violation> {
     world.run_for(Duration::from_millis(50))?;
     let events: Vec<Event> = world.trace().take_events().into_iter().map(|it| it.1).collect();
     let content = raft::decode(&held.bytes);
-    assert_eq!(content[0].name, "Append");
+    assert_eq!(content[0].name, "AppendEntries");
     assert!(events.contains(&Event::Sent { id: held.id, from: leader, to: blocked, content }));
     assert!(events.contains(&Event::Delivered { id: free.id }));
     assert!(!events.contains(&Event::Delivered { id: held.id }));
