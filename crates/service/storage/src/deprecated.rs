@@ -63,6 +63,7 @@ pub use super::has_database_marker as has_mark;
 
 #[doc(hidden)]
 #[deprecated(note = "renamed to `first_dir_sync_failure`")]
+#[cfg(unix)]
 pub use super::first_dir_sync_failure as unsynced_names;
 
 impl Error {
