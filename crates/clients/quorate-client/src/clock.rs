@@ -6,16 +6,20 @@ use tokio::time::Instant;
 
 /// The current time, including time during which the machine was suspended. The servers keep
 /// running meanwhile, and may have expired the session by the time the machine resumes.
-#[cfg(target_os = "linux")]
+#[cfg(any(target_os = "linux", target_os = "macos"))]
 pub(crate) fn now() -> Time {
-    let now = rustix::time::clock_gettime(rustix::time::ClockId::Boottime);
+    #[cfg(target_os = "linux")]
+    let clock = rustix::time::ClockId::Boottime;
+    // On macOS this clock counts during sleep, unlike the one that `Instant` uses.
+    #[cfg(target_os = "macos")]
+    let clock = rustix::time::ClockId::Monotonic;
+    let now = rustix::time::clock_gettime(clock);
     let seconds = u64::try_from(now.tv_sec).unwrap_or_default();
     Time::ZERO + Duration::new(seconds, u32::try_from(now.tv_nsec).unwrap_or_default())
 }
 
-/// The current time. On systems other than Linux it may exclude time during which the machine was
-/// suspended.
-#[cfg(not(target_os = "linux"))]
+/// The current time. On other systems it may exclude time during which the machine was suspended.
+#[cfg(not(any(target_os = "linux", target_os = "macos")))]
 pub(crate) fn now() -> Time {
     static START: std::sync::LazyLock<Instant> = std::sync::LazyLock::new(Instant::now);
     Time::ZERO + START.elapsed()

@@ -65,7 +65,10 @@ impl SendSocket {
     ) {
         self.is_used = true;
         let mut rest = &bytes[batch.bytes.clone()];
-        if batch.segment_len < rest.len() && batch.segment_len <= self.batched_len_max {
+        if platform::SENDS_DATAGRAM_BATCHES
+            && batch.segment_len < rest.len()
+            && batch.segment_len <= self.batched_len_max
+        {
             match self.send_batch(rest, batch.segment_len, system) {
                 Ok(()) => rest = &[],
                 // Send these datagrams individually, and all later ones of this length too.

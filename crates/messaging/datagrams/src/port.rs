@@ -9,11 +9,11 @@ use crate::waker::Waker;
 use base::NodeId;
 use bytes::Bytes;
 use keyring::{DatagramCipher, DropCounts, OVERHEAD_MAX, ProcessRunId};
-use rustix::event::{PollFd, PollFlags, Timespec, epoll, poll};
+use platform::{DatagramPoller, Interest};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::fd::{AsFd, BorrowedFd};
 use std::time::{Duration, Instant};
 
 /// Sends and receives the datagrams of one member.
@@ -26,8 +26,8 @@ pub struct UdpEndpoint {
     links: BTreeMap<NodeId, SendSocket>,
     receive_socket: ReceiveSocket,
     group: Option<MulticastSockets>,
-    /// The epoll instance for all sockets and the waker.
-    epoll_fd: OwnedFd,
+    /// Watches all sockets and the waker.
+    poller: DatagramPoller,
     waker: Waker,
     probe_every: Duration,
     next_probe: Instant,
@@ -94,17 +94,17 @@ impl UdpEndpoint {
         getrandom::fill(&mut salt).map_err(io::Error::other)?;
         let run_id =
             ProcessRunId { incarnation: options.incarnation, salt: u64::from_ne_bytes(salt) };
-        let epoll_fd = epoll::create(epoll::CreateFlags::CLOEXEC)?;
+        let poller = DatagramPoller::new()?;
         let waker = Waker::new()?;
         let socket = ReceiveSocket::new(sockets::open_receive_socket(options.bind)?)?;
         let address = socket.socket.local_addr()?;
-        register_readable(&epoll_fd, &waker, WAKER_TOKEN)?;
-        register_readable(&epoll_fd, &socket.socket, RECEIVE_TOKEN)?;
+        poller.register(&waker, WAKER_TOKEN, Interest::Readable)?;
+        poller.register(&socket.socket, RECEIVE_TOKEN, Interest::Readable)?;
         let group = match sockets::open_group_sockets(address, &options.reach)? {
             None => None,
             Some((hears, sends)) => {
                 let socket = ReceiveSocket::new(hears)?;
-                register_readable(&epoll_fd, &socket.socket, RECEIVE_TOKEN)?;
+                poller.register(&socket.socket, RECEIVE_TOKEN, Interest::Readable)?;
                 let send_socket = SendSocket::new(sends.peer_addr()?, Ok(sends));
                 Some(MulticastSockets {
                     link: send_socket,
@@ -121,7 +121,7 @@ impl UdpEndpoint {
             links: BTreeMap::new(),
             receive_socket: socket,
             group,
-            epoll_fd,
+            poller,
             waker,
             probe_every: options.probe_every,
             next_probe: Instant::now(),
@@ -145,7 +145,7 @@ impl UdpEndpoint {
             if !self.links.contains_key(member) {
                 let socket =
                     SendSocket::new(*to, sockets::open_connected_socket(self.address, *to));
-                register_link_errors(&self.epoll_fd, &socket);
+                register_link_errors(&self.poller, &socket);
                 self.links.insert(*member, socket);
             }
         }
@@ -241,28 +241,14 @@ impl UdpEndpoint {
 
     /// Polls the sockets and the waker. Returns whether any of them is ready. May return early.
     fn poll_sockets(&mut self, timeout: Duration) -> bool {
-        let mut rest = Timespec::try_from(timeout).unwrap_or_default();
-        if timeout < MILLISECOND && !timeout.is_zero() {
-            // The epoll call below has millisecond resolution and would sleep too long.
-            let _ = poll(&mut [PollFd::new(&self.epoll_fd, PollFlags::IN)], Some(&rest));
-            rest = Timespec::default();
-        }
-        rest.tv_nsec -= rest.tv_nsec % MILLISECOND.as_nanos() as i64;
-        let nothing =
-            epoll::Event { flags: epoll::EventFlags::empty(), data: epoll_data(WAKER_TOKEN) };
-        let mut events = [nothing; 8];
-        let count = epoll::wait(&self.epoll_fd, &mut events, Some(&rest)).unwrap_or(0);
-        for event in &events[..count] {
-            match { event.data }.u64() {
-                WAKER_TOKEN => self.waker.consume_wakeup(),
-                LINK_TOKEN => {
-                    self.links.values_mut().for_each(SendSocket::take_error);
-                    self.group.iter_mut().for_each(|group| group.link.take_error());
-                }
-                _ => {}
+        self.poller.wait(timeout, |token| match token {
+            WAKER_TOKEN => self.waker.consume_wakeup(),
+            LINK_TOKEN => {
+                self.links.values_mut().for_each(SendSocket::take_error);
+                self.group.iter_mut().for_each(|group| group.link.take_error());
             }
-        }
-        count > 0
+            _ => {}
+        })
     }
 
     /// Sends an empty datagram to each member whose link has been idle since the last probe.
@@ -273,7 +259,7 @@ impl UdpEndpoint {
         self.next_probe = now + self.probe_every;
         for socket in self.links.values_mut() {
             if socket.reconnect(self.address) {
-                register_link_errors(&self.epoll_fd, socket);
+                register_link_errors(&self.poller, socket);
             }
             socket.probe_if_idle();
         }
@@ -376,30 +362,19 @@ impl UdpEndpoint {
 /// Readable when [`UdpEndpoint::wait`] would return at once.
 impl AsFd for UdpEndpoint {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.epoll_fd.as_fd()
+        self.poller.as_fd()
     }
 }
 
-fn register_readable(watch: &OwnedFd, source: impl AsFd, what: u64) -> io::Result<()> {
-    Ok(epoll::add(watch, source, epoll_data(what), epoll::EventFlags::IN)?)
-}
-
-/// Registers a link with epoll, for errors only. Nothing else arrives on that socket, and epoll
-/// reports errors without any event flag.
-fn register_link_errors(watch: &OwnedFd, send_socket: &SendSocket) {
+fn register_link_errors(poller: &DatagramPoller, send_socket: &SendSocket) {
     if let Some(socket) = send_socket.socket() {
         // If registration fails, errors are still detected on send.
-        let _ = epoll::add(watch, socket, epoll_data(LINK_TOKEN), epoll::EventFlags::empty());
+        let _ = poller.register(socket, LINK_TOKEN, Interest::Errors);
     }
 }
 
-fn epoll_data(what: u64) -> epoll::EventData {
-    epoll::EventData::new_u64(what)
-}
-
-const MILLISECOND: Duration = Duration::from_millis(1);
-const WAKER_TOKEN: u64 = 0;
-const RECEIVE_TOKEN: u64 = 1;
-const LINK_TOKEN: u64 = 2;
+const WAKER_TOKEN: u8 = 0;
+const RECEIVE_TOKEN: u8 = 1;
+const LINK_TOKEN: u8 = 2;
 /// Maximum message length in bytes: the UDP payload limit over IPv4, minus the guard's overhead.
 pub const MESSAGE_MAX: usize = 65_507 - OVERHEAD_MAX;

@@ -1,11 +1,11 @@
 //! Opens sockets, with buffers as large as the system allows.
 
 use crate::options::BroadcastMode;
-use rustix::net::netdevice::name_to_index;
+use platform::{RECEIVE_BUFFER_SETTING, enlarge_receive_buffer};
 use rustix::net::sockopt;
-use socket2::{Domain, InterfaceIndexOrAddress, Protocol, SockAddr, Socket, Type};
+use socket2::{Domain, Protocol, SockAddr, Socket, Type};
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+use std::net::{SocketAddr, UdpSocket};
 use std::time::Duration;
 
 /// Creates the socket that receives datagrams.
@@ -14,7 +14,7 @@ pub(crate) fn open_receive_socket(address: SocketAddr) -> io::Result<UdpSocket> 
     if address.is_ipv6() {
         socket.set_only_v6(false)?;
     }
-    enlarge_receive_buffer(&socket);
+    enlarge_receive_buffer(&socket, RECEIVE_BUFFER_BYTES);
     socket.bind(&address.into()).map_err(|error| error_with_context(address, &error))?;
     Ok(socket.into())
 }
@@ -39,18 +39,15 @@ pub(crate) fn open_group_sockets(
     let (inlet, outlet) = (new_udp_socket(address)?, open_send_socket(address)?);
     // Several members of a group may be on one host.
     inlet.set_reuse_address(true)?;
-    enlarge_receive_buffer(&inlet);
+    enlarge_receive_buffer(&inlet, RECEIVE_BUFFER_BYTES);
     // Bind to the group address, to avoid receiving other traffic for the same port.
     inlet.bind(&address.into()).map_err(|error| error_with_context(address, &error))?;
     match mode {
         BroadcastMode::Multicast { group, interface, hops } => {
-            let index = match interface {
-                Some(name) => name_to_index(&inlet, name)
-                    .map_err(|error| error_with_context(name, &error.into()))?,
-                None => 0,
-            };
-            join_multicast(&inlet, &outlet, group.ip(), index, *hops)
-                .map_err(|error| error_with_context(group, &error))?;
+            let on = interface.as_ref().map(|name| format!(" on {name}")).unwrap_or_default();
+            platform::join_multicast(&inlet, &outlet, group.ip(), interface.as_deref())
+                .and_then(|()| set_multicast_range(&outlet, *group, *hops))
+                .map_err(|error| error_with_context(format!("{group}{on}"), &error))?;
         }
         BroadcastMode::Broadcast(_) => outlet.set_broadcast(true)?,
         BroadcastMode::Each => {}
@@ -64,48 +61,26 @@ pub(crate) fn open_group_sockets(
     Ok(Some((inlet.into(), outlet.into())))
 }
 
-/// Joins `inlet` to a multicast group on an interface, and makes `outlet` send through that
-/// interface. `inlet` does not receive traffic for groups that other programs have joined on other
-/// interfaces. Multicast loopback is enabled, so that members on the same host can reach each
-/// other.
-fn join_multicast(
-    inlet: &Socket,
-    outlet: &Socket,
-    group: IpAddr,
-    index: u32,
-    hops: u32,
-) -> io::Result<()> {
-    match group {
-        IpAddr::V4(group) => {
-            inlet.set_multicast_all_v4(false)?;
-            inlet.join_multicast_v4_n(&group, &InterfaceIndexOrAddress::Index(index))?;
-            sockopt::set_ip_multicast_if_with_ifindex(
-                outlet,
-                &Ipv4Addr::UNSPECIFIED,
-                &Ipv4Addr::UNSPECIFIED,
-                index,
-            )?;
-            outlet.set_multicast_loop_v4(true)?;
-            outlet.set_multicast_ttl_v4(hops)
-        }
-        IpAddr::V6(group) => {
-            inlet.set_multicast_all_v6(false)?;
-            inlet.join_multicast_v6(&group, index)?;
-            outlet.set_multicast_if_v6(index)?;
-            outlet.set_multicast_loop_v6(true)?;
-            outlet.set_multicast_hops_v6(hops)
-        }
+/// Enables multicast loopback too, so that members on the same host can reach each other.
+fn set_multicast_range(outlet: &Socket, group: SocketAddr, hops: u32) -> io::Result<()> {
+    if group.is_ipv4() {
+        outlet.set_multicast_loop_v4(true)?;
+        outlet.set_multicast_ttl_v4(hops)
+    } else {
+        outlet.set_multicast_loop_v6(true)?;
+        outlet.set_multicast_hops_v6(hops)
     }
 }
 
 /// Returns a warning for the operator if the socket's receive buffer is too small.
 pub(crate) fn receive_buffer_warning(socket: &UdpSocket) -> Option<String> {
-    // The kernel reports twice the requested size, because it reserves half for bookkeeping.
-    let size = sockopt::socket_recv_buffer_size(socket).ok()? / 2;
+    // Linux reports twice the requested size, because it reserves half for bookkeeping.
+    let factor = if cfg!(target_os = "linux") { 2 } else { 1 };
+    let size = sockopt::socket_recv_buffer_size(socket).ok()? / factor;
     (size < BUFFER_MIN).then(|| {
         format!(
             "the system limits socket buffers to {size} bytes, so datagrams will be lost under \
-             load: set net.core.rmem_max to {RECEIVE_BUFFER_BYTES}"
+             load: set {RECEIVE_BUFFER_SETTING} to {RECEIVE_BUFFER_BYTES}"
         )
     })
 }
@@ -120,13 +95,6 @@ fn open_send_socket(to: SocketAddr) -> io::Result<Socket> {
     socket.set_write_timeout(Some(SEND_TIME_MAX))?;
     let _ = socket.set_send_buffer_size(BUFFER_MIN); // the default size works too
     Ok(socket)
-}
-
-fn enlarge_receive_buffer(socket: &Socket) {
-    // Root may exceed the kernel's limit. Other users get the largest size allowed.
-    if sockopt::set_socket_recv_buffer_size_force(socket, RECEIVE_BUFFER_BYTES).is_err() {
-        let _ = sockopt::set_socket_recv_buffer_size(socket, RECEIVE_BUFFER_BYTES);
-    }
 }
 
 fn error_with_context(place: impl std::fmt::Display, error: &io::Error) -> io::Error {

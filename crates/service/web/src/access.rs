@@ -182,8 +182,8 @@ fn host_of(site: &str) -> &str {
 /// True if no outsider can control what this name resolves to.
 fn is_safe_from_rebinding(name: &str) -> bool {
     static OWN: LazyLock<Vec<String>> = LazyLock::new(|| {
-        let read = |path| std::fs::read_to_string(path).unwrap_or_default();
-        let text = read("/etc/hosts") + "\n" + &read("/proc/sys/kernel/hostname");
+        let hosts = std::fs::read_to_string("/etc/hosts").unwrap_or_default();
+        let text = hosts + "\n" + &platform::host_name();
         let lines = text.lines().filter_map(|line| line.split('#').next());
         lines.flat_map(str::split_whitespace).map(str::to_owned).collect()
     });

@@ -9,6 +9,7 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("java-config", ""),
     ("jute", ""),
     ("metrics", ""),
+    ("platform", ""),
     ("trace", "base"),
     ("wire", "base jute trace"),
     ("sasl", ""),
@@ -25,17 +26,17 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("config", "base java-config wire sasl broadcast"),
     ("four-letter-words", "base metrics"),
     ("auth", "wire"),
-    ("datagrams", "base keyring"),
+    ("datagrams", "platform base keyring"),
     ("sockets", ""),
     ("tree", "base jute wire"),
     ("keeper", "base jute metrics trace wire sasl broadcast auth tree"),
-    ("storage", "base jute wire"),
+    ("storage", "platform base jute wire"),
     ("node", "base jute metrics trace wire broadcast replication paxos raft totem zab \
         auth tree keeper storage"),
-    ("server", "base jute metrics trace wire sasl kerberos keyring tls broadcast \
+    ("server", "platform base jute metrics trace wire sasl kerberos keyring tls broadcast \
         replication paxos totem zab config four-letter-words auth datagrams tree \
         keeper storage node sockets"),
-    ("web", "base tls sockets"),
+    ("web", "platform base tls sockets"),
     ("quorate-group", "base keyring totem datagrams"),
     ("client-core", "base jute wire sasl"),
     ("quorate-client", "base java-config wire sasl kerberos tls client-core"),
@@ -65,12 +66,12 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
         tree keeper storage node client-core atomic-commit sim-kit \
         protocol-sim"),
     ("xtask", "wire config four-letter-words"),
-    ("bench", "base jute wire sasl tls quorate-client"),
+    ("bench", "platform base jute wire sasl tls quorate-client"),
     ("lab", "base trace wire broadcast swim registry client-core atomic-commit sim-kit \
         protocol-sim sim"),
-    ("commands", "base jute wire broadcast paxos four-letter-words tree storage node web \
+    ("commands", "platform base jute wire broadcast paxos four-letter-words tree storage node web \
         quorate-group quorate-client znode-acls probes quorate-tx"),
-    ("quorate", "allocator base metrics wire trace tls config four-letter-words storage server \
+    ("quorate", "platform allocator base metrics wire trace tls config four-letter-words storage server \
         web console quorate-client quorate-test agent sim bench lab commands sockets"),
 ];
 

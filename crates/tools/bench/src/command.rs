@@ -141,7 +141,8 @@ struct ReportOptions {
 /// operation succeeded.
 #[must_use]
 pub fn run(arguments: &Arguments) -> ExitCode {
-    process::raise_file_limit();
+    // If this fails, `check_file_limit` reports a limit that is too low.
+    let _ = platform::raise_file_limit();
     match dispatch(&arguments.command) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

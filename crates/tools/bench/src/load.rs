@@ -9,7 +9,6 @@ pub mod template;
 pub(crate) mod channel;
 pub(crate) mod connection;
 pub(crate) mod login;
-pub(crate) mod poll;
 mod session;
 pub(crate) mod tally;
 pub(crate) mod traffic;

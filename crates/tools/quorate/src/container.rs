@@ -65,7 +65,7 @@ fn prepare_container(arguments: &Arguments) -> Result<Command, String> {
     let config = places.config.join("zoo.cfg");
     write_if_missing(&config, &generate_zoo_cfg(&env_variable))?;
     let id = match arguments.id_from_hostname {
-        true => server_id_from_host_name(&rustix::system::uname().nodename().to_string_lossy())?,
+        true => server_id_from_host_name(&platform::host_name())?,
         false => variable_or_default(&env_variable, "ZOO_MY_ID", "1"),
     };
     write_if_missing(&places.data.join("myid"), &format!("{id}\n"))?;

@@ -21,7 +21,7 @@ pub(crate) fn exec_again() -> io::Error {
     let program = match std::env::current_exe() {
         Ok(path) if path.exists() => path,
         // An upgrade has replaced the file. The operator decides when the new version starts.
-        Ok(_) => "/proc/self/exe".into(),
+        Ok(path) => platform::running_executable().unwrap_or(path),
         Err(_) => name.clone().into(),
     };
     Command::new(program).arg0(name).args(words).exec()

@@ -283,10 +283,7 @@ pub(crate) fn to_exit_code(outcome: Result<(), impl ToString>) -> ExitCode {
 
 /// Raises the open file limit to the hard limit, since each connection needs a file descriptor.
 pub(crate) fn raise_file_limit() {
-    use rustix::process::{Resource, getrlimit, setrlimit};
-    let mut limit = getrlimit(Resource::Nofile);
-    limit.current = limit.maximum;
-    if let Err(error) = setrlimit(Resource::Nofile, limit) {
+    if let Err(error) = platform::raise_file_limit() {
         tracing::debug!(%error, "cannot raise the open file limit");
     }
 }

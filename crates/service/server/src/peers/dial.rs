@@ -107,8 +107,7 @@ fn host_of(address: &str) -> &str {
 /// Sets the socket options of every link.
 pub(super) fn set_socket_options(stream: &TcpStream, settings: &PeerSettings) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    #[cfg(target_os = "linux")]
-    SockRef::from(stream).set_tcp_user_timeout(settings.unacknowledged_max)?;
+    platform::set_unacknowledged_timeout(stream, settings.unacknowledged_max)?;
     if settings.tcp_keepalive {
         SockRef::from(stream).set_tcp_keepalive(&TcpKeepalive::new())?;
     }

@@ -5,7 +5,6 @@
 //! for a while, but has no clients then, so the second tree fits in the clients' shares and that
 //! rest.
 
-use crate::process::environment::parse_proc_kib;
 use rustix::process::{Resource, getrlimit};
 use std::path::Path;
 
@@ -61,8 +60,14 @@ pub(crate) fn percent_of(bytes: usize, percent: usize) -> usize {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ProcessMemoryLimit {
     pub(crate) bytes: usize,
-    /// The line of `/proc/self/status` that the limit applies to.
-    measure: &'static str,
+    measure: MemoryMeasure,
+}
+
+/// The memory to which a limit applies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum MemoryMeasure {
+    Resident,
+    Mapped,
 }
 
 impl ProcessMemoryLimit {
@@ -73,8 +78,12 @@ impl ProcessMemoryLimit {
 
     /// The memory that the process uses now, in bytes.
     pub(crate) fn used(self) -> Option<usize> {
-        let status = std::fs::read_to_string("/proc/self/status").ok()?;
-        usize::try_from(parse_proc_kib(&status, self.measure)? << 10).ok()
+        let memory = platform::own_memory()?;
+        let bytes = match self.measure {
+            MemoryMeasure::Resident => memory.anonymous,
+            MemoryMeasure::Mapped => memory.mapped_data,
+        };
+        usize::try_from(bytes).ok()
     }
 }
 
@@ -91,23 +100,19 @@ pub fn has_little_memory() -> bool {
 /// The memory that a temporary copy of a tree may take, in bytes: half of the machine's free
 /// memory, or less if the process would come within a tenth of its limit.
 pub(crate) fn memory_for_tree_copy() -> usize {
-    let machine = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let free =
-        parse_proc_kib(&machine, "MemAvailable:").and_then(|kib| usize::try_from(kib << 10).ok());
+    let free = platform::machine_memory().and_then(|it| usize::try_from(it.available).ok());
     let room =
         |limit: ProcessMemoryLimit| Some((limit.bytes / 10 * 9).saturating_sub(limit.used()?));
     let rooms = [free.map(|bytes| bytes / 2), ProcessMemoryLimit::of_system().and_then(room)];
     rooms.into_iter().flatten().min().unwrap_or(usize::MAX)
 }
 
-/// The lowest limit in bytes, its source, and its [`ProcessMemoryLimit::measure`].
-fn system_limit() -> Option<(u64, &'static str, &'static str)> {
+/// The lowest limit in bytes, its source, and what it applies to.
+fn system_limit() -> Option<(u64, &'static str, MemoryMeasure)> {
     let read = |path: &Path| std::fs::read_to_string(path).ok();
-    let machine =
-        read(Path::new("/proc/meminfo")).and_then(|text| parse_proc_kib(&text, "MemTotal:"));
-    let (resident, mapped) = ("RssAnon:", "VmData:");
+    let (resident, mapped) = (MemoryMeasure::Resident, MemoryMeasure::Mapped);
     let limits = [
-        (machine.map(|kib| kib << 10), "the machine's memory", resident),
+        (platform::machine_memory().map(|it| it.total), "the machine's memory", resident),
         (cgroup_limit(read), "the cgroup's memory limit", resident),
         (getrlimit(Resource::Data).current, "ulimit -d", mapped),
         // Allocators and thread stacks reserve much address space that they never use.

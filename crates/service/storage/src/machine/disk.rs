@@ -7,7 +7,6 @@
 //! briefly.
 
 use crate::{Disk, DiskFile, ListedFile};
-use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -127,7 +126,8 @@ fn is_out_of_files(error: &io::Error) -> bool {
 /// syncs.
 fn is_real_sync_failure(error: &io::Error) -> bool {
     use Errno as E;
-    !matches!(Errno::from_io_error(error), Some(E::INVAL | E::BADF | E::NOSYS | E::OPNOTSUPP))
+    let unsupported = [E::INVAL, E::BADF, E::NOSYS, E::OPNOTSUPP, E::NOTSUP];
+    !Errno::from_io_error(error).is_some_and(|errno| unsupported.contains(&errno))
 }
 
 impl DiskFile for StdFile {
@@ -167,19 +167,7 @@ impl DiskFile for StdFile {
     }
 
     fn grow(&mut self, from: u64, to: u64) -> io::Result<()> {
-        // Use `fallocate`, because the kernel then checks and extends the length while holding the
-        // file's lock. Reading the length here and then setting a new one would cut off data
-        // written in between.
-        loop {
-            match rustix::fs::fallocate(&self.0, FallocateFlags::empty(), from, to - from) {
-                Ok(()) => return Ok(()),
-                Err(Errno::INTR) => {}
-                Err(Errno::OPNOTSUPP | Errno::NOSYS) => {
-                    return Err(io::ErrorKind::Unsupported.into());
-                }
-                Err(errno) => return Err(errno.into()),
-            }
-        }
+        platform::extend_file(&self.0, from, to)
     }
 
     fn sync_data(&mut self) -> io::Result<()> {

@@ -5,7 +5,7 @@
 
 use rustix::fd::OwnedFd;
 use rustix::io::Errno;
-use rustix::net::{RecvFlags, SendFlags};
+use rustix::net::RecvFlags;
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 use tls::rustls::pki_types::ServerName;
@@ -158,7 +158,7 @@ impl Write for SocketAdapter<'_> {
     #[inline]
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         loop {
-            match rustix::net::send(self.0, bytes, SendFlags::NOSIGNAL) {
+            match rustix::net::send(self.0, bytes, platform::SEND_NO_SIGNAL) {
                 Ok(count) => return Ok(count),
                 Err(Errno::INTR) => {}
                 Err(error) => return Err(error.into()),

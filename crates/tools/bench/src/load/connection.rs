@@ -8,7 +8,8 @@ use crate::security::ConnectionSecurity;
 use jute::Encode;
 use rustix::fd::AsFd;
 use rustix::io::Errno;
-use rustix::net::{AddressFamily, SocketFlags, SocketType, sockopt};
+use rustix::net::sockopt;
+use socket2::{Domain, Socket, Type};
 use std::collections::VecDeque;
 use std::io;
 use std::net::SocketAddr;
@@ -102,13 +103,11 @@ impl Connection {
         timeout_ms: u32,
         now: u64,
     ) -> io::Result<()> {
-        let family = if host.is_ipv4() { AddressFamily::INET } else { AddressFamily::INET6 };
-        let flags = SocketFlags::NONBLOCK | SocketFlags::CLOEXEC;
-        let socket = rustix::net::socket_with(family, SocketType::STREAM, flags, None)?;
+        let socket = Socket::new(Domain::for_address(host), Type::STREAM, None)?;
+        socket.set_nonblocking(true)?;
         match manner {
             Pipelining::Pipelined => sockopt::set_tcp_nodelay(&socket, true)?,
-            // Suppress separate TCP ACKs: the ACK is piggybacked on the next request.
-            Pipelining::Sequential => sockopt::set_tcp_quickack(&socket, false)?,
+            Pipelining::Sequential => platform::delay_acks(&socket)?,
         }
         match rustix::net::connect(&socket, &host) {
             Ok(()) | Err(Errno::INPROGRESS) => {}
@@ -119,7 +118,7 @@ impl Connection {
         self.opened_at = now;
         self.sent_at = now;
         self.generation = self.generation.wrapping_add(1);
-        self.channel = Some(MaybeTlsSocket::new(socket, security.tls.as_ref(), name)?);
+        self.channel = Some(MaybeTlsSocket::new(socket.into(), security.tls.as_ref(), name)?);
         Ok(())
     }
 

@@ -57,7 +57,12 @@ impl Worker<'_> {
             let host = (target.hosts[at], &*target.name(at));
             let opened = connection
                 .open(host, &target.access, manner, self.load.session_timeout_ms, now)
-                .and_then(|()| self.poll.add(connection.socket()?, index, connection.generation))
+                .and_then(|()| {
+                    self.poll.register(
+                        connection.socket()?,
+                        Self::poll_token(index, connection.generation),
+                    )
+                })
                 .and_then(|()| connection.flush(now));
             if let Err(error) = opened {
                 self.handle_connection_loss(index, &error.to_string());

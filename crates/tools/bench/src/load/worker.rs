@@ -11,11 +11,11 @@
 use crate::load::connection::{Connection, InFlightRequest, LoadConnectionState};
 use crate::load::pace::RateSchedule;
 use crate::load::plan::{LoadSettings, WorkloadKind};
-use crate::load::poll::{Poll, Readiness};
 use crate::load::tally::{IntervalCounters, MeasurementWindow, WorkerMessage};
 use crate::load::traffic::RequestGenerator;
 use crate::target::BenchmarkTarget;
 use anyhow::{Context, Result, bail};
+use platform::{StreamEvent, StreamPoller};
 use std::collections::VecDeque;
 use std::mem;
 use std::sync::mpsc::{Receiver, Sender};
@@ -56,8 +56,8 @@ pub(crate) struct Worker<'a> {
     pub(crate) fired: u64,
     pub(crate) fired_at: u64,
     pub(crate) last_error: Option<String>,
-    pub(crate) poll: Poll,
-    ready: Vec<Readiness>,
+    pub(crate) poll: StreamPoller,
+    ready: Vec<StreamEvent>,
     buffer: Vec<u8>,
     /// How many bytes are read from a socket at a time.
     read_size: usize,
@@ -93,7 +93,7 @@ impl<'a> Worker<'a> {
             fired: 0,
             fired_at: 0,
             last_error: None,
-            poll: Poll::new()?,
+            poll: StreamPoller::new()?,
             ready: Vec::new(),
             buffer: vec![0; BUFFER_SIZE],
             read_size: if load.has_long_replies() { READ_SIZE_OF_LONG } else { READ_SIZE },
@@ -219,22 +219,26 @@ impl<'a> Worker<'a> {
             && rate.is_none()
     }
 
-    fn handle_readiness(&mut self, event: Readiness) {
-        let connection = &mut self.connections[event.index];
-        if connection.generation != event.generation
-            || connection.state == LoadConnectionState::Closed
-        {
+    /// The token of a connection's socket. The generation tells it from earlier sockets.
+    pub(crate) fn poll_token(index: usize, generation: u32) -> u64 {
+        (u64::from(generation) << 32) | index as u64
+    }
+
+    fn handle_readiness(&mut self, event: StreamEvent) {
+        let (index, generation) = (event.token as u32 as usize, (event.token >> 32) as u32);
+        let connection = &mut self.connections[index];
+        if connection.generation != generation || connection.state == LoadConnectionState::Closed {
             return;
         }
         if event.writable && connection.has_unsent_bytes() {
             let now = self.now();
-            self.flush(event.index, now);
+            self.flush(index, now);
         }
-        if event.readable && self.connections[event.index].state != LoadConnectionState::Closed {
-            if self.is_watcher(event.index) && !event.is_closed {
-                self.read_watcher_socket(event.index);
+        if event.readable && self.connections[index].state != LoadConnectionState::Closed {
+            if self.is_watcher(index) && !event.is_closed {
+                self.read_watcher_socket(index);
             } else {
-                self.read_connection(event.index);
+                self.read_connection(index);
             }
         }
     }

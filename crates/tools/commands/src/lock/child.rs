@@ -14,6 +14,9 @@ pub(crate) const STOP_SIGNAL: Signal = Signal::USR1;
 /// Makes the supervisor skip the rest of the grace period.
 pub(crate) const KILL_NOW: Signal = Signal::USR2;
 
+const LIMITED_SUPERVISION: &str = "on this system, the command can outlive the lock if it starts \
+    a daemon, or if its supervisor (`quorate held`) is killed";
+
 /// The running command.
 ///
 /// A dedicated thread waits for the command to exit. Using tokio's process support instead would
@@ -31,8 +34,11 @@ impl SupervisedChild {
         token: i64,
         grace: Duration,
     ) -> Result<SupervisedChild> {
+        if !platform::SUPERVISES_ALL_DESCENDANTS {
+            eprintln!("quorate: warning: {LIMITED_SUPERVISION}");
+        }
         let mut starter =
-            supervisor_command(&["--grace-ms", &grace.as_millis().to_string()], command);
+            supervisor_command(&["--grace-ms", &grace.as_millis().to_string()], command)?;
         // Give the supervisor its own process group, so that it survives a signal to this process's
         // group.
         starter.env("QUORATE_TOKEN", token.to_string()).process_group(0);
@@ -77,12 +83,11 @@ impl SupervisedChild {
 }
 
 /// Builds the command line that runs this binary again as `quorate held`.
-pub(crate) fn supervisor_command(options: &[&str], command: &[OsString]) -> Command {
-    // This path still works after an upgrade has replaced the binary.
-    let mut starter = Command::new("/proc/self/exe");
+pub(crate) fn supervisor_command(options: &[&str], command: &[OsString]) -> Result<Command> {
+    let mut starter = Command::new(platform::running_executable()?);
     starter.arg0("quorate").args(["held", &std::process::id().to_string()]);
     starter.args(options).arg("--").args(command);
-    starter
+    Ok(starter)
 }
 
 /// The exit code as a shell reports it.

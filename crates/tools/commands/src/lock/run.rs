@@ -203,8 +203,7 @@ impl LockTargetArguments {
     }
 
     fn owner_text(&self) -> String {
-        let host = rustix::system::uname();
-        let host = host.nodename().to_string_lossy();
+        let host = platform::host_name();
         self.owner.clone().unwrap_or_else(|| format!("{host} {}", std::process::id()))
     }
 }

@@ -2,19 +2,19 @@
 //!
 //! The first stage is a supervisor. It survives a `kill -9` of `quorate lock` and adopts the
 //! command's orphans, so it can terminate the whole process tree. The second stage asks the kernel
-//! to send it SIGTERM if the supervisor dies too, and then execs the command.
+//! to send it SIGTERM if the supervisor dies too, and then execs the command. Systems other than
+//! Linux can do neither: see [`platform::SUPERVISES_ALL_DESCENDANTS`].
 
 use crate::connect::block_on_new_runtime;
 use crate::lock::EXIT_LOCK_FAILED;
 use crate::lock::child::{KILL_NOW, STOP_SIGNAL, exit_code, supervisor_command};
-use crate::lock::processes::signal_descendants;
+use crate::lock::processes::Descendants;
 use crate::lock::run::ShutdownSignals;
 use anyhow::{Context, Result};
 use clap::Args;
 use rustix::io::Errno;
 use rustix::process::{
-    Pid, Signal, WaitOptions, getpgid, getpid, getppid, kill_process, kill_process_group,
-    set_child_subreaper, set_parent_process_death_signal, wait,
+    Pid, Signal, WaitOptions, getpgid, getppid, kill_process, kill_process_group, wait,
 };
 use std::ffi::OsString;
 use std::io::{ErrorKind, IsTerminal};
@@ -51,7 +51,7 @@ impl SupervisorArguments {
     }
 
     fn signal_on_parent_exit(&self, signal: Signal) -> Result<Pid> {
-        set_parent_process_death_signal(Some(signal))?;
+        platform::signal_on_parent_exit(signal)?;
         // The parent may have died before the death signal was set up.
         getppid()
             .filter(|pid| pid.as_raw_pid() == self.parent)
@@ -63,14 +63,15 @@ impl SupervisorArguments {
         let mut stop = signal(SignalKind::from_raw(STOP_SIGNAL.as_raw()))?;
         let mut kill_now = signal(SignalKind::from_raw(KILL_NOW.as_raw()))?;
         let parent = self.signal_on_parent_exit(STOP_SIGNAL)?;
-        set_child_subreaper(Some(getpid()))?;
+        platform::adopt_orphans()?;
         // If stdin is a terminal, the command joins the parent's process group. That is the
         // foreground group, and no other group may read from the terminal.
         let has_group = !std::io::stdin().is_terminal();
         let group = if has_group { 0 } else { getpgid(Some(parent))?.as_raw_pid() };
-        let process = supervisor_command(&[], &self.command).process_group(group).spawn();
+        let process = supervisor_command(&[], &self.command)?.process_group(group).spawn();
         let pid = Pid::from_child(&process.context("starting the command")?);
         let mut exits = reap(pid);
+        let mut descendants = Descendants::default();
         let mut is_stopping = false;
         let code = loop {
             tokio::select! {
@@ -81,18 +82,19 @@ impl SupervisorArguments {
                 }
                 signal = signals.next() => {
                     is_stopping |= signal != Signal::HUP;
+                    descendants.refresh(); // the signal may orphan some
                     let send = if has_group { kill_process_group } else { kill_process };
                     let _ = send(pid, signal); // it may have exited already
                 }
             }
         };
         if is_stopping {
-            signal_descendants(Signal::TERM);
+            descendants.signal(Signal::TERM);
             tokio::select! {
-                _ = timeout(grace, wait_for_all_exits(&mut exits)) => {}
+                _ = timeout(grace, wait_for_all_exits(&mut exits, &mut descendants)) => {}
                 _ = kill_now.recv() => {}
             }
-            kill_all(&mut exits).await;
+            kill_all(&mut exits, &mut descendants).await;
         }
         Ok(code)
     }
@@ -116,20 +118,27 @@ fn reap(command: Pid) -> UnboundedReceiver<u8> {
     exits
 }
 
-async fn wait_for_all_exits(exits: &mut UnboundedReceiver<u8>) {
+async fn wait_for_all_exits(exits: &mut UnboundedReceiver<u8>, descendants: &mut Descendants) {
     while exits.recv().await.is_some() {}
+    // What remains are orphans that this process could not adopt.
+    descendants.refresh();
+    while !descendants.pids().is_empty() {
+        tokio::time::sleep(KILL_INTERVAL).await;
+        descendants.refresh();
+    }
 }
 
 /// Sends SIGKILL repeatedly, because a descendant may fork after the descendants were listed and
 /// before the signal arrives.
-async fn kill_all(exits: &mut UnboundedReceiver<u8>) {
+async fn kill_all(exits: &mut UnboundedReceiver<u8>, descendants: &mut Descendants) {
     let deadline = Instant::now() + KILL_TIME_MAX;
     loop {
-        let pids = signal_descendants(Signal::KILL);
-        if timeout(KILL_INTERVAL, wait_for_all_exits(exits)).await.is_ok() {
+        descendants.signal(Signal::KILL);
+        if timeout(KILL_INTERVAL, wait_for_all_exits(exits, descendants)).await.is_ok() {
             return;
         }
         if Instant::now() >= deadline {
+            let pids = descendants.pids();
             return eprintln!("quorate: cannot kill these processes of the command: {pids:?}");
         }
     }

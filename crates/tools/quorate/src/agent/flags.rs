@@ -132,7 +132,7 @@ impl AgentFlags {
         let LoadedConfig { config, warnings } =
             sources.load(&host).map_err(|error| error.to_string())?;
         let mut warnings: Vec<String> = warnings.iter().map(ToString::to_string).collect();
-        let host_name = rustix::system::uname().nodename().to_string_lossy().into_owned();
+        let host_name = platform::host_name();
         let mut options = self.apply_overrides(AgentOptions::from_consul(config, &host_name)?);
         if !self.bridge.is_empty() && options.ensemble.is_none() {
             return Err("--bridge needs --ensemble".to_owned());

@@ -8,7 +8,6 @@ use std::net::IpAddr;
 
 /// All interfaces that have an IP address. Empty if the system does not reveal them.
 pub(super) fn list_interfaces() -> Vec<Interface> {
-    let routes = std::fs::read_to_string("/proc/net/route").unwrap_or_default();
     let mut all: Vec<Interface> = Vec::new();
     for entry in getifaddrs().into_iter().flatten() {
         let Some((address, mask)) = to_ip_address(entry.address).zip(to_ip_address(entry.netmask))
@@ -21,15 +20,17 @@ pub(super) fn list_interfaces() -> Vec<Interface> {
         };
         let (name, network) =
             (entry.interface_name, IpNetwork { address, prefix_length: ones as u8 });
+        let has_default_route = platform::has_default_route(&name, address);
         if let Some(known) = all.iter_mut().find(|known| known.name == name) {
             known.addresses.push(network);
+            known.has_default_route |= has_default_route;
             continue;
         }
         let flags = FLAG_NAMES.iter().filter(|(flag, _)| entry.flags.contains(*flag));
         all.push(Interface {
             addresses: vec![network],
             flags: flags.map(|(_, name)| (*name).to_owned()).collect(),
-            has_default_route: routes.contains(&format!("\n{name}\t00000000\t")),
+            has_default_route,
             name,
         });
     }

@@ -60,7 +60,7 @@ impl ScriptEnvironment {
     /// The name of a log file without its extension.
     pub(super) fn log_name(&self) -> String {
         let user = self.variable("USER").unwrap_or_default();
-        let host = rustix::system::uname().nodename().to_string_lossy().into_owned();
+        let host = platform::host_name();
         format!("zookeeper-{user}-server-{host}")
     }
 }

@@ -3,11 +3,10 @@
 //! Invariant: a process is signalled only if it is a server that runs this binary with the same
 //! `zoo.cfg`. A pid that the system has reused for another process is detected as stale.
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::fd::OwnedFd;
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use platform::ProcessHandle;
+use rustix::process::Pid;
+use std::ffi::OsString;
 use std::io;
-use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -19,8 +18,7 @@ pub(super) struct PidFile(pub(super) PathBuf);
 #[derive(Debug)]
 pub(super) struct RunningServer {
     pub(super) pid: u32,
-    /// A pidfd, which refers to this exact process even if its pid is reused.
-    handle: OwnedFd,
+    handle: ProcessHandle,
 }
 
 impl PidFile {
@@ -37,10 +35,8 @@ impl PidFile {
         let number = text.trim().parse().ok().filter(|pid: &i32| *pid > 0);
         let pid =
             number.and_then(Pid::from_raw).ok_or(format!("{path}: contains no process id"))?;
-        let Ok(handle) = pidfd_open(pid, PidfdFlags::empty()) else { return Ok(None) };
-        // The pidfd was opened first, so /proc now describes the process that the pidfd refers to.
-        let command = std::fs::read(format!("/proc/{pid}/cmdline"));
-        let command = command.map_err(|error| format!("process {pid}: {error}"))?;
+        let Some(handle) = ProcessHandle::open(pid) else { return Ok(None) };
+        let command = handle.command_line().map_err(|error| format!("process {pid}: {error}"))?;
         if command.is_empty() {
             return Ok(None); // a zombie: it has exited, but was not reaped yet
         }
@@ -55,19 +51,14 @@ impl PidFile {
 impl RunningServer {
     /// Sends SIGTERM, and waits for the server to exit. Returns whether it exited in time.
     pub(super) fn stop(&self, at_most: Duration) -> io::Result<bool> {
-        pidfd_send_signal(&self.handle, Signal::TERM)?;
-        let mut ended = [PollFd::new(&self.handle, PollFlags::IN)];
-        let at_most = Timespec::try_from(at_most).map_err(io::Error::other)?;
-        Ok(poll(&mut ended, Some(&at_most))? > 0)
+        self.handle.terminate(at_most)
     }
 }
 
-/// Whether a command line, given as NUL-terminated arguments, is that of `quorate serve` with this
-/// configuration.
-fn is_server(command: &[u8], config: &Path) -> bool {
-    let words: Vec<&[u8]> = command.split(|byte| *byte == 0).collect();
+/// Whether a command line is that of `quorate serve` with this configuration.
+fn is_server(words: &[OsString], config: &Path) -> bool {
     let config = std::path::absolute(config).unwrap_or_else(|_| config.to_owned());
-    words.first().is_some_and(|name| name.ends_with(b"quorate"))
-        && words.contains(&b"serve".as_slice())
-        && words.contains(&config.as_os_str().as_bytes())
+    words.first().is_some_and(|name| name.as_encoded_bytes().ends_with(b"quorate"))
+        && words.iter().any(|word| word == "serve")
+        && words.contains(&config.into_os_string())
 }

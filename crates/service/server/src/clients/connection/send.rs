@@ -4,7 +4,8 @@
 use super::{ClientStream, ConnectionFlowState, ConnectionTask};
 use crate::process::sync::lock;
 use base::Time;
-use rustix::net::{SendFlags, send};
+use platform::{SEND_MORE, SEND_NO_SIGNAL};
+use rustix::net::send;
 use socket2::SockRef;
 use std::io;
 use std::net::Shutdown;
@@ -32,7 +33,7 @@ impl OutputBuffer {
     /// stream. Returns whether the socket accepted all of them. If not,
     /// [`ConnectionTask::send_output`] writes the rest and reports any error.
     fn write_final_bytes(&mut self, stream: &TcpStream) -> bool {
-        let sent = send(stream, &self.bytes, SendFlags::MORE | SendFlags::NOSIGNAL);
+        let sent = send(stream, &self.bytes, SEND_MORE | SEND_NO_SIGNAL);
         self.sent = sent.unwrap_or(0);
         self.sent == self.bytes.len()
     }
@@ -40,7 +41,7 @@ impl OutputBuffer {
     /// Writes what the socket accepts. The kernel reports a socket as writable only when a third of
     /// its buffer is free, which can take a slow reader several seconds.
     pub(super) fn try_write(&mut self, stream: &TcpStream) {
-        self.sent += send(stream, &self.bytes[self.sent..], SendFlags::NOSIGNAL).unwrap_or(0);
+        self.sent += send(stream, &self.bytes[self.sent..], SEND_NO_SIGNAL).unwrap_or(0);
     }
 
     /// For how long the client has read less than `step` bytes, counted from the first call for
