@@ -222,12 +222,9 @@ impl Paxos {
     fn disconnect_silent_followers(&mut self, now: Time, out: &mut Vec<Output>) {
         let Role::Leading(leader) = &self.role else { return };
         let timeout = self.core.config.limits.follower_timeout();
-        let silent = leader.peers.iter().filter(|(_, progress)| {
-            progress.has_caught_up() && now.since(progress.last_contact) >= timeout
-        });
-        let links: Vec<_> = silent.filter_map(|(node, _)| self.core.links.link_to(*node)).collect();
-        for link in links {
-            let reason = format!("no response for {} ms", timeout.as_millis());
+        let serving = leader.peers.iter().filter(|(_, progress)| progress.has_caught_up());
+        let contacts = serving.map(|(node, progress)| (*node, progress.last_contact));
+        for (link, reason) in self.core.links.to_silent_followers(contacts, timeout, now) {
             self.close_with_reason(link, reason, now, out);
         }
     }

@@ -415,6 +415,19 @@ impl PeerLinks {
         self.dialled.get(&node).copied().filter(|link| self.is_ready(*link))
     }
 
+    /// The connections to those followers that have been silent for `timeout`, each with the reason
+    /// to close it. `contacts` has each follower's last response.
+    pub fn to_silent_followers(
+        &self,
+        contacts: impl Iterator<Item = (NodeId, Time)>,
+        timeout: Duration,
+        now: Time,
+    ) -> Vec<(LinkId, String)> {
+        let silent = contacts.filter(|(_, last_contact)| now.since(*last_contact) >= timeout);
+        let reason = || format!("no response for {} ms", timeout.as_millis());
+        silent.filter_map(|(node, _)| Some((self.link_to(node)?, reason()))).collect()
+    }
+
     /// Any ready connection to `node`, preferring the one that this member dialled.
     pub fn any_link_to(&self, node: NodeId) -> Option<LinkId> {
         let accepted = || {

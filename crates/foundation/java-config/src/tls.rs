@@ -143,14 +143,14 @@ pub enum Version {
 }
 
 impl Version {
+    /// Each version with its Java name, oldest first.
+    pub const NAMES: [(Version, &str); 2] =
+        [(Version::Tls12, "TLSv1.2"), (Version::Tls13, "TLSv1.3")];
+
     /// Parses the Java name of a version.
     #[must_use]
     pub fn named(name: &str) -> Option<Version> {
-        match name {
-            "TLSv1.2" => Some(Version::Tls12),
-            "TLSv1.3" => Some(Version::Tls13),
-            _ => None,
-        }
+        Version::NAMES.into_iter().find(|(_, known)| *known == name).map(|(version, _)| version)
     }
 }
 

@@ -267,7 +267,7 @@ impl EnsembleEvent {
             EnsembleEvent::Joined { .. } => "following: this member has the leader's history",
             EnsembleEvent::LeaderLost { .. } => "stopped following",
             EnsembleEvent::LinkRefused { .. } => {
-                "refused a connection to the quorum or election port"
+                "closed a connection on the quorum or election port"
             }
             EnsembleEvent::ListenFailed { .. } => {
                 "cannot bind the quorum or election port; retrying"

@@ -7,6 +7,7 @@ use crate::address::HostPort;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper::Uri;
+use percent_encoding::percent_decode_str;
 use std::fmt;
 
 /// An `http` or `https` URL.
@@ -52,7 +53,7 @@ impl RequestUrl {
 
     /// The value of `Authorization`, if the URL has a user.
     pub(crate) fn authorization(&self) -> Option<String> {
-        let user = percent_decode_bytes(self.user.as_deref()?);
+        let user: Vec<u8> = percent_decode_str(self.user.as_deref()?).collect();
         let colon: &[u8] = if user.contains(&b':') { b"" } else { b":" };
         Some(format!("Basic {}", STANDARD.encode([&user, colon].concat())))
     }
@@ -125,30 +126,9 @@ fn remove_dot_segments(path: &str) -> String {
     format!("/{}", parts.join("/"))
 }
 
-/// Percent-decodes text (`%41`) into bytes.
-fn percent_decode_bytes(text: &str) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    let mut rest = text.as_bytes();
-    while let Some((&first, tail)) = rest.split_first() {
-        let digits = tail.get(..2).and_then(|digits| std::str::from_utf8(digits).ok());
-        let digits = digits.filter(|digits| digits.bytes().all(|b| b.is_ascii_hexdigit()));
-        match digits.and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
-            Some(byte) if first == b'%' => {
-                bytes.push(byte);
-                rest = &tail[2..];
-            }
-            Some(_) | None => {
-                bytes.push(first);
-                rest = tail;
-            }
-        }
-    }
-    bytes
-}
-
 /// Percent-decodes text (`%41`) into a string.
 pub(crate) fn percent_decode(text: &str) -> String {
-    String::from_utf8_lossy(&percent_decode_bytes(text)).into_owned()
+    percent_decode_str(text).decode_utf8_lossy().into_owned()
 }
 
 #[cfg(test)]

@@ -81,10 +81,9 @@ fn computed_tls_default(name: &str, config: &Config) -> Option<String> {
         // This value restricts no version.
         "protocol" => "TLS".to_owned(),
         "enabledProtocols" => {
-            let names = ["TLSv1.2", "TLSv1.3"].into_iter();
-            let is_enabled =
-                |name: &&str| Version::named(name).is_some_and(|it| options.versions.contains(&it));
-            names.filter(is_enabled).collect::<Vec<_>>().join(",")
+            let enabled =
+                Version::NAMES.into_iter().filter(|(it, _)| options.versions.contains(it));
+            enabled.map(|(_, name)| name).collect::<Vec<_>>().join(",")
         }
         "hostnameVerification" => options.check_server_name.to_string(),
         "clientHostnameVerification" => options.check_client_name.to_string(),

@@ -4,23 +4,11 @@
 /// percent-encoding decoded. The page shows such names decoded, so a user may type either form.
 pub(crate) fn contains(name: &str, text: &str) -> bool {
     name.to_lowercase().contains(text)
-        || name.contains('%') && percent_decode(name).to_lowercase().contains(text)
-}
-
-/// Keeps a `%` that does not begin an escape.
-fn percent_decode(name: &str) -> String {
-    let mut parts = name.split('%');
-    let mut bytes = Vec::from(parts.next().unwrap_or_default());
-    for part in parts {
-        let digits = part.get(..2).filter(|it| it.bytes().all(|byte| byte.is_ascii_hexdigit()));
-        let (byte, rest) = match digits.and_then(|it| u8::from_str_radix(it, 16).ok()) {
-            Some(byte) => (byte, &part[2..]),
-            None => (b'%', part),
-        };
-        bytes.push(byte);
-        bytes.extend(rest.bytes());
-    }
-    String::from_utf8_lossy(&bytes).into_owned()
+        || name.contains('%')
+            && percent_encoding::percent_decode_str(name)
+                .decode_utf8_lossy()
+                .to_lowercase()
+                .contains(text)
 }
 
 #[cfg(test)]
