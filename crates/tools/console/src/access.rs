@@ -121,7 +121,7 @@ pub(crate) async fn console_info(caller: &Caller<'_>, _: EmptyPayload) -> Result
     let options = &caller.console.options;
     Ok(ConsoleInfo {
         needs_token: false,
-        version: env!("CARGO_PKG_VERSION").to_owned(),
+        version: options.version.to_owned(),
         allows_writes: options.allows_writes,
         servers: options.servers.as_ref().map(|endpoints| endpoints.text.clone()),
         agents: options.agents.iter().map(|agent| agent.name()).collect(),

@@ -50,6 +50,8 @@ pub struct Options {
     pub allows_writes: bool,
     /// If set, a user needs one of these tokens.
     pub tokens: Option<Arc<web::TokenFile>>,
+    /// The version of the program, which the page shows.
+    pub version: &'static str,
 }
 
 /// A console: its options, and what it remembers between calls.

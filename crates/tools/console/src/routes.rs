@@ -209,8 +209,9 @@ mod tests {
     #[test]
     fn the_console_describes_itself_only_to_a_user_with_the_token() {
         for (token, is_shown) in [(None, false), (Some("right"), true)] {
-            let about = call(Options::default(), token, "about").unwrap();
-            assert_eq!(about.contains(env!("CARGO_PKG_VERSION")), is_shown, "{about}");
+            let about =
+                call(Options { version: "1.2.3", ..Options::default() }, token, "about").unwrap();
+            assert_eq!(about.contains("1.2.3"), is_shown, "{about}");
         }
     }
 

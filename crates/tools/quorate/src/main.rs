@@ -42,7 +42,7 @@ use std::process::ExitCode;
 
 /// Agreement between machines: a coordination server compatible with ZooKeeper clients.
 #[derive(Debug, Parser)]
-#[command(name = "quorate", version, propagate_version = true)]
+#[command(name = "quorate", version = version::VERSION, propagate_version = true)]
 struct Cli {
     #[command(subcommand)]
     command: Command,

@@ -108,6 +108,7 @@ impl Arguments {
             tx: self.tx.as_ref().map(|url| self.upstream_client(url)).transpose()?,
             allows_writes: self.allow_writes,
             tokens: None,
+            version: crate::version::VERSION,
         })
     }
 

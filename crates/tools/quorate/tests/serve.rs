@@ -307,7 +307,8 @@ fn logs_come_as_text_or_as_json_at_the_level_asked_for() {
 fn version_and_help_are_printed() {
     let output = run(&["--version"]);
     let text = String::from_utf8(output.stdout).unwrap();
-    assert_eq!(text, format!("quorate {}\n", env!("CARGO_PKG_VERSION")));
+    let (release, commit) = (env!("CARGO_PKG_VERSION"), env!("QUORATE_SHORT_COMMIT"));
+    assert_eq!(text, format!("quorate {release} ({commit})\n"));
     let output = run(&["serve", "--help"]);
     let text = String::from_utf8(output.stdout).unwrap();
     for word in ["--port", "--data-dir", "--set", "--log-level", "QUORATE_LOG", "Exit codes"] {

@@ -124,10 +124,13 @@ fn member_row(polled: &PolledMember) -> Member {
     }
 }
 
-/// Drops the commit hash from ZooKeeper's version.
+/// The product and its release. Quorate's commit is shown too; ZooKeeper's has 40 digits.
 fn short_version(version: &str) -> String {
     match version.split_once("-quorate-") {
-        Some((_, own)) => format!("Quorate {own}"),
+        Some((_, own)) => match own.rsplit_once('-') {
+            Some((release, commit)) => format!("Quorate {release} ({commit})"),
+            None => format!("Quorate {own}"),
+        },
         None => format!("ZooKeeper {}", version.split('-').next().unwrap_or(version)),
     }
 }

@@ -48,7 +48,7 @@ const memberOf = ({ id, address }) => `Member ${id} ${address}`;
 export async function showsHealthyMembers(operator, ensemble, version) {
   const { leader } = await ensemble.roles();
   // ZooKeeper's followers do not test the link between them.
-  const testsLinks = version.test("Quorate 0");
+  const testsLinks = version.test("Quorate 1");
   const advice = testsLinks ? "You can restart any one member now" : "Safe to restart now";
   await operator.sees("status", new RegExp(`^Healthy: 3 of 3 voters.*${advice}`));
   for (const server of ensemble.servers) {
