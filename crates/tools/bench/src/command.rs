@@ -2,7 +2,6 @@
 
 use crate::load::plan::LoadSettings;
 use crate::measure::measure;
-use crate::process;
 use crate::report::comparison::{self, Comparison};
 use crate::report::outcome::MeasurementResult;
 use crate::report::{plot, text};
