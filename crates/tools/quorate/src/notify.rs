@@ -1,11 +1,11 @@
 //! Reports the server's status to the process that started it, using systemd's `sd_notify`
 //! protocol: one datagram per step, sent to the socket in `NOTIFY_SOCKET`.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::io;
-use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
+use tempfile::TempDir;
 
 /// Sends one status update, if `NOTIFY_SOCKET` is set.
 pub(crate) fn send_status(step: &str) {
@@ -19,13 +19,36 @@ pub(crate) fn send_status(step: &str) {
 
 fn send_to_socket(socket: &OsStr, step: &str) -> io::Result<()> {
     let to = match socket.as_bytes() {
-        [b'@', name @ ..] => SocketAddr::from_abstract_name(name)?,
+        [b'@', name @ ..] => platform::abstract_socket_address(name)?,
         _ => SocketAddr::from_pathname(socket)?,
     };
     // A slow reader must not block the server.
     let from = UnixDatagram::unbound()?;
     from.set_nonblocking(true)?;
     from.send_to_addr(step.as_bytes(), &to).map(|_| ())
+}
+
+/// A socket that receives the status updates of a server that this process starts.
+pub(crate) struct StatusReceiver {
+    pub(crate) socket: UnixDatagram,
+    /// The value for `NOTIFY_SOCKET`.
+    pub(crate) name: OsString,
+    /// Holds the socket's file, on systems without abstract sockets.
+    _directory: Option<TempDir>,
+}
+
+impl StatusReceiver {
+    pub(crate) fn bind() -> io::Result<StatusReceiver> {
+        let name = format!("quorate-start-{}", std::process::id());
+        if let Ok(address) = platform::abstract_socket_address(name.as_bytes()) {
+            let (socket, name) = (UnixDatagram::bind_addr(&address)?, format!("@{name}").into());
+            return Ok(StatusReceiver { socket, name, _directory: None });
+        }
+        let directory = tempfile::tempdir()?;
+        let path = directory.path().join("status");
+        let socket = UnixDatagram::bind(&path)?;
+        Ok(StatusReceiver { socket, name: path.into(), _directory: Some(directory) })
+    }
 }
 
 pub(crate) const SOCKET_VARIABLE: &str = "NOTIFY_SOCKET";

@@ -1,16 +1,20 @@
 //! Socket options and flags that only Linux has.
 
-use rustix::net::{SendFlags, netdevice, sockopt};
+use rustix::net::{RecvFlags, SendFlags, netdevice, sockopt};
 use socket2::{InterfaceIndexOrAddress, SockRef, Socket};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::os::fd::AsFd;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::SocketAddr;
 use std::time::Duration;
 
 /// Makes a send on a closed connection fail without raising SIGPIPE.
 pub const SEND_NO_SIGNAL: SendFlags = SendFlags::NOSIGNAL;
 /// Lets the system hold data back, to send it in one packet with what follows.
 pub const SEND_MORE: SendFlags = SendFlags::MORE;
+/// Lets a receive on a TCP socket drop the data instead of copying it.
+pub const RECEIVE_DISCARD: RecvFlags = RecvFlags::TRUNC;
 /// Whether one system call can send several datagrams on a connected socket.
 pub const SENDS_DATAGRAM_BATCHES: bool = true;
 /// The kernel setting that limits a socket's receive buffer.
@@ -73,4 +77,12 @@ pub fn join_multicast(
 pub fn has_default_route(interface: &str, _address: IpAddr) -> bool {
     let routes = std::fs::read_to_string("/proc/net/route").unwrap_or_default();
     routes.contains(&format!("\n{interface}\t00000000\t"))
+}
+
+/// The address of a Unix socket that needs no file.
+///
+/// # Errors
+/// If the name is too long.
+pub fn abstract_socket_address(name: &[u8]) -> io::Result<SocketAddr> {
+    SocketAddr::from_abstract_name(name)
 }

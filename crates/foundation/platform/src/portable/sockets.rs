@@ -1,15 +1,17 @@
 //! Does without the socket options and flags that only Linux has.
 
-use rustix::net::{SendFlags, sockopt};
+use rustix::net::{RecvFlags, SendFlags, sockopt};
 use socket2::Socket;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, UdpSocket};
 use std::os::fd::AsFd;
+use std::os::unix::net::SocketAddr;
 use std::time::Duration;
 
 /// Rust programs ignore SIGPIPE, and on macOS the socket libraries also set `SO_NOSIGPIPE`.
 pub const SEND_NO_SIGNAL: SendFlags = SendFlags::empty();
 pub const SEND_MORE: SendFlags = SendFlags::empty();
+pub const RECEIVE_DISCARD: RecvFlags = RecvFlags::empty();
 pub const SENDS_DATAGRAM_BATCHES: bool = false;
 pub const RECEIVE_BUFFER_SETTING: &str =
     if cfg!(target_os = "linux") { "net.core.rmem_max" } else { "kern.ipc.maxsockbuf" };
@@ -44,4 +46,9 @@ pub fn has_default_route(_interface: &str, address: IpAddr) -> bool {
         socket.local_addr()
     });
     source.is_ok_and(|source| source.ip() == address)
+}
+
+/// Always fails.
+pub fn abstract_socket_address(_name: &[u8]) -> io::Result<SocketAddr> {
+    Err(io::Error::new(io::ErrorKind::Unsupported, "abstract sockets need Linux"))
 }

@@ -77,7 +77,7 @@ impl MaybeTlsSocket {
     pub(crate) fn discard(&mut self, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         match &mut self.tls {
             Some(tls) => read_decrypted(tls, &self.socket, buffer),
-            None => none_if_would_block(receive(&self.socket, buffer, RecvFlags::TRUNC)),
+            None => none_if_would_block(receive(&self.socket, buffer, platform::RECEIVE_DISCARD)),
         }
     }
 }

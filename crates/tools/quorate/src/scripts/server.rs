@@ -16,8 +16,7 @@ use crate::own_binary;
 use config::{LoadedConfig, TlsMode};
 use std::fs::{File, create_dir_all};
 use std::io;
-use std::os::linux::net::SocketAddrExt;
-use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::os::unix::net::UnixDatagram;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -147,19 +146,18 @@ impl ServerControl {
 
     /// Starts the server, writes its pid file, and waits until it reports its status or exits.
     fn spawn(&self, file: &PidFile) -> io::Result<()> {
-        let name = format!("quorate-start-{}", std::process::id());
-        let signs = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name)?)?;
+        let status = notify::StatusReceiver::bind()?;
         let out = self.out_file();
         [out.parent(), file.0.parent()].into_iter().flatten().try_for_each(create_dir_all)?;
         let output = File::create(&out)?;
         let mut command = self.serve_command();
         // Give the server its own process group, so that it outlives the terminal and gets no
         // signals from it.
-        command.process_group(0).env(notify::SOCKET_VARIABLE, format!("@{name}"));
+        command.process_group(0).env(notify::SOCKET_VARIABLE, &status.name);
         command.stdin(Stdio::null()).stdout(output.try_clone()?).stderr(output);
         let mut child = command.spawn()?;
         std::fs::write(&file.0, child.id().to_string())?;
-        if wait_until_listening(&mut child, &signs)? {
+        if wait_until_listening(&mut child, &status.socket)? {
             return Ok(());
         }
         std::fs::remove_file(&file.0)?;
