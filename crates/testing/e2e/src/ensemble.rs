@@ -67,6 +67,8 @@ struct EnsembleMember {
 pub struct Ensemble {
     members: Vec<EnsembleMember>,
     config: Config,
+    /// The limit on each server's data segment, in bytes.
+    memory_cap: Option<u64>,
     directory: tempfile::TempDir,
 }
 
@@ -115,7 +117,7 @@ impl Ensemble {
         namespaces: &[Namespace],
     ) -> Result<Ensemble> {
         let directory = tempfile::Builder::new().prefix("quorate-e2e-").tempdir()?;
-        let mut ensemble = Ensemble { members: Vec::new(), config, directory };
+        let mut ensemble = Ensemble { members: Vec::new(), config, memory_cap: None, directory };
         for (n, (kind, role)) in members.iter().enumerate() {
             ensemble.members.push(EnsembleMember {
                 kind: kind.clone(),

@@ -10,7 +10,8 @@
 //!   to survive. `tree` reads the whole tree back.
 //! - The module `ensemble` runs several servers, and `faults` injects faults into them under load.
 //!   `network` partitions members, and `registers` has clients that read and write meanwhile.
-//!   `partitions` runs these two modules for a given time and checks the histories.
+//!   `partitions` runs these two modules for a given time and checks the histories. `soak`
+//!   does so for an hour, and also checks resource use.
 //! - `recovery` measures how long clients (module `writers`) wait when a member fails. `joining`
 //!   measures how long clients wait while a member fetches a large tree. `outages` measures how
 //!   long writes are unavailable during partial partitions.
@@ -48,6 +49,7 @@ pub mod registers;
 pub mod servers;
 pub mod shrink;
 pub mod signals;
+pub mod soak;
 pub mod tree;
 pub mod tx_server;
 pub mod volume;

@@ -140,13 +140,13 @@ pub fn config() -> Config {
 }
 
 /// The members, their network, and the faults so far.
-struct PartitionCampaign {
-    ensemble: Ensemble,
+pub(crate) struct PartitionCampaign {
+    pub(crate) ensemble: Ensemble,
     // Declared after the ensemble, so that the processes have exited before their namespaces are
     // removed.
     network: Network,
-    rng: Rng,
-    faults: Vec<Fault>,
+    pub(crate) rng: Rng,
+    pub(crate) faults: Vec<Fault>,
 }
 
 /// Runs an ensemble as planned and checks the clients' history.
@@ -155,25 +155,33 @@ struct PartitionCampaign {
 /// If a guarantee was violated, or the ensemble does not serve again after a fault. The message
 /// says what happened and where the logs are.
 pub fn run(options: &PartitionTestOptions) -> Result<Report> {
-    let network = Network::new(options.kinds.len())?;
-    if options.loss_percent > 0 {
-        network.set_packet_loss(options.loss_percent)?;
-    }
     let mut config = config();
     config.lines.extend(options.lines.iter().cloned());
-    let ensemble = Ensemble::in_namespaces(&options.kinds, config, &network.namespaces)?;
-    let rng = Rng::new(options.seed);
-    let mut campaign = PartitionCampaign { ensemble, network, rng, faults: Vec::new() };
-    let registers = campaign.run(options).with_context(|| campaign.describe_run(options))?;
+    let mut campaign = PartitionCampaign::new(&options.kinds, config, options.seed)?;
+    if options.loss_percent > 0 {
+        campaign.network.set_packet_loss(options.loss_percent)?;
+    }
+    let registers = campaign.run(options).with_context(|| campaign.describe_run(options.seed))?;
     let start = Instant::now();
     let coverage =
         check_registers(&registers, options.reads).map_err(|why| anyhow::anyhow!("{why}"));
-    let coverage = coverage.with_context(|| campaign.describe_run(options))?;
+    let coverage = coverage.with_context(|| campaign.describe_run(options.seed))?;
     let check_time = start.elapsed();
     Ok(Report { registers, coverage, faults: campaign.faults, check_time })
 }
 
 impl PartitionCampaign {
+    /// Prepares the network and the members. No member runs yet.
+    pub(crate) fn new(
+        kinds: &[ServerKind],
+        config: Config,
+        seed: u64,
+    ) -> Result<PartitionCampaign> {
+        let network = Network::new(kinds.len())?;
+        let ensemble = Ensemble::in_namespaces(kinds, config, &network.namespaces)?;
+        Ok(PartitionCampaign { ensemble, network, rng: Rng::new(seed), faults: Vec::new() })
+    }
+
     fn run(&mut self, options: &PartitionTestOptions) -> Result<RegisterHistory> {
         self.ensemble.start_all()?;
         let load = RegisterLoad::start(&self.ensemble, options.shape.clone(), self.rng.next_u64())?;
@@ -187,19 +195,25 @@ impl PartitionCampaign {
                 );
             }
             let fault = self.choose_fault();
-            self.faults.push(fault.clone());
-            self.run_fault(&fault).with_context(|| fault.to_string())?;
-            // In half of the cases the ensemble recovers before the next fault.
-            if self.rng.one_in(2) {
-                self.ensemble.wait_until_all_serve().with_context(|| format!("after: {fault}"))?;
-            }
-            self.sleep_randomly(CALM_TIME_MS);
+            self.inject(&fault)?;
         }
         self.ensemble.wait_until_all_serve()?;
         load.finish(&self.ensemble)
     }
 
-    fn choose_fault(&mut self) -> Fault {
+    /// Runs a fault, and pauses afterwards.
+    pub(crate) fn inject(&mut self, fault: &Fault) -> Result<()> {
+        self.faults.push(fault.clone());
+        self.run_fault(fault).with_context(|| fault.to_string())?;
+        // In half of the cases the ensemble recovers before the next fault.
+        if self.rng.one_in(2) {
+            self.ensemble.wait_until_all_serve().with_context(|| format!("after: {fault}"))?;
+        }
+        self.sleep_randomly(CALM_TIME_MS);
+        Ok(())
+    }
+
+    pub(crate) fn choose_fault(&mut self) -> Fault {
         let size = self.ensemble.size();
         let random = self.rng.below(size as u64) as usize;
         // In half of the cases the fault targets a member that considers itself the leader.
@@ -260,9 +274,9 @@ impl PartitionCampaign {
         thread::sleep(Duration::from_millis(self.rng.between(shortest, longest)));
     }
 
-    fn describe_run(&self, options: &PartitionTestOptions) -> String {
+    pub(crate) fn describe_run(&self, seed: u64) -> String {
         let faults: Vec<String> = self.faults.iter().map(ToString::to_string).collect();
-        format!("seed {}; {}; {}", options.seed, self.ensemble.keep_logs(), faults.join(", "))
+        format!("seed {seed}; {}; {}", self.ensemble.keep_logs(), faults.join(", "))
     }
 }
 

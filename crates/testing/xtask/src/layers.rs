@@ -58,7 +58,7 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("sim-kit", "base trace broadcast replication"),
     ("test-env", ""),
     ("databases", "test-env"),
-    ("e2e", "base jute wire broadcast storage quorate-client quorate-tx sim-kit test-env \
+    ("e2e", "platform base jute wire broadcast storage quorate-client quorate-tx sim-kit test-env \
         databases"),
     ("protocol-sim", "base jute trace wire broadcast replication paxos raft totem zab swim \
         registry health consul agent-core atomic-commit sim-kit"),

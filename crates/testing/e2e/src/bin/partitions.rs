@@ -1,4 +1,4 @@
-//! A soak test of an ensemble whose members are partitioned, killed and paused.
+//! A long run of an ensemble whose members are partitioned, killed and paused.
 
 use anyhow::Result;
 use clap::Parser;
@@ -67,6 +67,7 @@ fn main() -> Result<()> {
                 groups: arguments.groups,
                 size: 3,
                 linearizable_reads,
+                pause: Duration::ZERO,
             },
             seed: arguments.seed + history,
             loss_percent: arguments.loss,

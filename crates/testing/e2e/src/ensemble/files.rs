@@ -38,10 +38,24 @@ impl Ensemble {
         Ok(path)
     }
 
+    /// Limits each server's data segment (`ulimit -d`), from its next start on.
+    pub fn set_memory_cap(&mut self, bytes: u64) {
+        self.memory_cap = Some(bytes);
+    }
+
     pub(super) fn server_command(&self, n: usize) -> Result<Command> {
         let usual = self.members[n].kind.command()?;
-        let Some(binary) = &self.members[n].binary else { return Ok(usual) };
-        let mut command = Command::new(binary);
+        let other_binary = self.members[n].binary.as_ref().map(|path| path.as_os_str());
+        let mut command = match (self.memory_cap, other_binary) {
+            (None, None) => return Ok(usual),
+            (None, Some(binary)) => Command::new(binary),
+            (Some(bytes), _) => {
+                let mut prlimit = Command::new("prlimit");
+                prlimit.arg(format!("--data={bytes}"));
+                prlimit.arg(other_binary.unwrap_or(usual.get_program()));
+                prlimit
+            }
+        };
         command.args(usual.get_args());
         Ok(command)
     }

@@ -11,6 +11,7 @@ mod worker;
 use crate::ensemble::{Ensemble, SERVE_TIME_MAX};
 use crate::load::create_open_znode;
 use crate::play::Client;
+use crate::program::Request;
 use anyhow::{Context, Result, bail, ensure};
 use base::Rng;
 use sim_kit::checker::registers::{RegisterHistory, RegisterRequest, SessionHistory};
@@ -18,7 +19,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::{self, JoinHandle};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use worker::{RETRY_INTERVAL, RegisterWorker};
 
 /// How many clients and registers there are, and how clients read.
@@ -32,6 +33,8 @@ pub struct RegisterLoadOptions {
     pub size: usize,
     /// Whether clients ask for linearizable reads.
     pub linearizable_reads: bool,
+    /// How long a client waits after each burst of requests.
+    pub pause: Duration,
 }
 
 /// Clients that read and write until [`RegisterLoad::finish`], each on a thread of its own.
@@ -120,6 +123,20 @@ impl RegisterLoad {
         Ok(RegisterHistory { groups, sessions })
     }
 
+    /// Deletes the registers of a load that has finished, so that another can start.
+    ///
+    /// # Errors
+    /// If the first member does not serve.
+    pub fn delete_registers(ensemble: &Ensemble, shape: &RegisterLoadOptions) -> Result<()> {
+        ensemble.run_in_namespace(0, || {
+            let mut client = Client::open(ensemble.address(0))?;
+            for path in register_paths(shape).chain([request::ROOT.to_owned()]) {
+                client.call_ok(Request::delete(&path))?;
+            }
+            client.close().map(drop)
+        })
+    }
+
     /// Retries [`RegisterLoad::read_all`] if an election interrupts it.
     fn read_with_retries(&self, address: SocketAddr) -> Result<SessionHistory> {
         let deadline = Instant::now() + SERVE_TIME_MAX;
@@ -166,11 +183,14 @@ fn create_registers(address: SocketAddr, shape: &RegisterLoadOptions) -> Result<
     create_open_znode(&mut client, request::ROOT, "")?;
     let first = request::encode_value(0);
     let first = String::from_utf8(first)?;
-    for group in 0..shape.groups {
-        for register in 0..shape.size {
-            create_open_znode(&mut client, &request::register_path(group, register), &first)?;
-        }
+    for path in register_paths(shape) {
+        create_open_znode(&mut client, &path, &first)?;
     }
     client.close()?;
     Ok(())
+}
+
+fn register_paths(shape: &RegisterLoadOptions) -> impl Iterator<Item = String> {
+    let of_group = |group| (0..shape.size).map(move |it| request::register_path(group, it));
+    (0..shape.groups).flat_map(of_group)
 }

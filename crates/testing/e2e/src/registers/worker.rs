@@ -84,6 +84,7 @@ impl RegisterWorker {
             if self.client.is_connected() {
                 let calls = self.draw_operations();
                 self.send_and_wait(calls)?;
+                thread::sleep(self.shape.pause);
                 // Sometimes the client moves to another member, with its session.
                 if self.rng.one_in(300) {
                     self.disconnect()?;

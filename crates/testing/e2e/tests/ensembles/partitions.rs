@@ -113,7 +113,13 @@ fn histories(kind: ServerKind, time: Duration, reads: LinearizableReadScope, lin
     let options = PartitionTestOptions {
         kinds: vec![kind; 3],
         lines: lines.to_vec(),
-        shape: RegisterLoadOptions { clients: 3, groups: 6, size: 3, linearizable_reads },
+        shape: RegisterLoadOptions {
+            clients: 3,
+            groups: 6,
+            size: 3,
+            linearizable_reads,
+            pause: Duration::ZERO,
+        },
         seed: number_from_env("E2E_SEED", 1),
         time,
         operations: 5000,
