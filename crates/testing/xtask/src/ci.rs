@@ -1,21 +1,31 @@
 //! `cargo xtask ci`: runs the gate (the checks for every change), the full tier, or single steps.
 //! [`steps`] lists the steps, and [`runner`] runs them.
 
+mod results;
 mod runner;
 mod steps;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
+use results::ResultLog;
 use runner::{Runner, run_step};
-use std::process::Command;
 use std::time::Instant;
 use steps::{BinaryProfile, Step, Tier};
 
 pub(crate) const USAGE: &str = "ci [--full] [--only STEP,... | --from STEP] [--list] [--release] \
-                                [--keep-going] [--no-install]";
+                                [--keep-going] [--no-install] [--resume] [--part K/N] \
+                                [--results]";
 
 pub(crate) fn run(flags: &[&str]) -> Result<()> {
     let options = Options::parse(flags)?;
-    let mut chosen = options.select_steps(steps::all_steps(commit_hash_as_number()?)?)?;
+    let commit = u64::from_str_radix(&results::short_commit()?, 16)?;
+    let mut chosen = options.select_steps(steps::all_steps(commit)?)?;
+    let log = ResultLog::open()?;
+    if options.results {
+        return print_results(&log, &chosen);
+    }
+    if options.resume {
+        chosen.retain(|step| !log.has_passed(&step.name));
+    }
     if options.list {
         chosen.iter().for_each(|step| println!("{:<25} {}", step.name, step.command_line));
         return Ok(());
@@ -35,7 +45,8 @@ pub(crate) fn run(flags: &[&str]) -> Result<()> {
     let lints = chosen.iter().take_while(|step| step.tier == Tier::Gate && step.binary.is_none());
     let (lints, rest) = chosen.split_at(lints.count());
     let (gate, full) = rest.split_at(rest.partition_point(|step| step.tier == Tier::Gate));
-    let runner = Runner::new(options.keep_going);
+    // With `--release`, the steps are not those of the tiers.
+    let runner = Runner::new(options.keep_going, (!options.release).then_some(log));
     runner.run_in_foreground(lints);
     background.iter().for_each(|step| runner.build_for(step));
     std::thread::scope(|scope| {
@@ -48,11 +59,25 @@ pub(crate) fn run(flags: &[&str]) -> Result<()> {
     Ok(())
 }
 
+/// Prints the last run of each step. Fails unless all have passed on the checked-out commit.
+fn print_results(log: &ResultLog, steps: &[Step]) -> Result<()> {
+    for Step { name, .. } in steps {
+        println!("{name:<25} {}", log.last_run(name).as_deref().unwrap_or("not run"));
+    }
+    let open = steps.iter().filter(|step| !log.has_passed(&step.name)).count();
+    ensure!(open == 0, "{open} of {} steps have not passed on this commit", steps.len());
+    Ok(())
+}
+
 #[derive(Default)]
 struct Options<'a> {
     tier: Tier,
     only: Option<&'a str>,
     from: Option<&'a str>,
+    /// Runs every Nth step, from the Kth on.
+    part: Option<(usize, usize)>,
+    resume: bool,
+    results: bool,
     list: bool,
     release: bool,
     keep_going: bool,
@@ -64,11 +89,14 @@ impl<'a> Options<'a> {
         let mut options = Options { install: true, ..Options::default() };
         let mut flags = flags.iter().copied();
         while let Some(flag) = flags.next() {
-            let mut step = || flags.next().with_context(|| format!("{flag} needs a step"));
+            let mut step = || flags.next().with_context(|| format!("{flag} needs a value"));
             match flag {
                 "--full" => options.tier = Tier::Full,
                 "--only" => options.only = Some(step()?),
                 "--from" => options.from = Some(step()?),
+                "--part" => options.part = Some(parse_part(step()?).context("--part K/N")?),
+                "--resume" => options.resume = true,
+                "--results" => options.results = true,
                 "--list" => options.list = true,
                 "--release" => options.release = true,
                 "--keep-going" => options.keep_going = true,
@@ -76,8 +104,8 @@ impl<'a> Options<'a> {
                 other => bail!("unknown flag {other}; usage: {USAGE}"),
             }
         }
-        if options.only.is_some() && options.from.is_some() {
-            bail!("--only and --from exclude each other");
+        if options.only.is_some() && (options.from.is_some() || options.part.is_some()) {
+            bail!("--only excludes --from and --part");
         }
         Ok(options)
     }
@@ -100,15 +128,15 @@ impl<'a> Options<'a> {
             }
         }
         all.retain(|step| step.tier <= self.tier);
-        Ok(all)
+        let (part, parts) = self.part.unwrap_or((1, 1));
+        Ok(all.into_iter().skip(part - 1).step_by(parts).collect())
     }
 }
 
-/// The first digits of the commit's hash, as a number.
-fn commit_hash_as_number() -> Result<u64> {
-    let output = Command::new("git").args(["rev-parse", "--short=8", "HEAD"]).output()?;
-    let digits = String::from_utf8(output.stdout)?;
-    u64::from_str_radix(digits.trim(), 16).with_context(|| format!("no commit: {digits:?}"))
+fn parse_part(text: &str) -> Option<(usize, usize)> {
+    let (part, parts) = text.split_once('/')?;
+    let (part, parts) = (part.parse().ok()?, parts.parse().ok()?);
+    (1..=parts).contains(&part).then_some((part, parts))
 }
 
 #[cfg(test)]
@@ -135,6 +163,16 @@ mod tests {
             assert_eq!(chosen(&format!("--only {name}")).unwrap(), [name]);
         }
         assert_eq!(chosen("--only mutants-za*,fmt").unwrap(), ["fmt", "mutants-zab"]);
+    }
+
+    #[test]
+    fn the_parts_together_are_the_tier() {
+        let parts = (1..=7).flat_map(|part| chosen(&format!("--full --part {part}/7")).unwrap());
+        let (mut parts, mut all): (Vec<_>, _) = (parts.collect(), chosen("--full").unwrap());
+        parts.sort();
+        all.sort();
+        assert_eq!(parts, all);
+        assert!(["0/2", "3/2", "1"].iter().all(|it| chosen(&format!("--part {it}")).is_err()));
     }
 
     #[test]

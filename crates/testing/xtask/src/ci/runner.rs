@@ -4,6 +4,7 @@
 //! therefore run in parallel with those tests. These steps get the lowest priority, so that they do
 //! not slow down tests that have timeouts.
 
+use super::results::ResultLog;
 use super::steps::{BinaryProfile, Step};
 use crate::project_files;
 use anyhow::{Error, Result, ensure};
@@ -14,6 +15,7 @@ use std::time::Instant;
 
 pub(super) struct Runner {
     keep_going: bool,
+    log: Option<ResultLog>,
     /// The binaries whose build was started, each with whether its build succeeded.
     built: Mutex<Vec<(BinaryProfile, bool)>>,
     passed: Mutex<Vec<String>>,
@@ -21,9 +23,9 @@ pub(super) struct Runner {
 }
 
 impl Runner {
-    pub(super) fn new(keep_going: bool) -> Runner {
+    pub(super) fn new(keep_going: bool, log: Option<ResultLog>) -> Runner {
         let (built, passed, failures) = Default::default();
-        Runner { keep_going, built, passed, failures }
+        Runner { keep_going, log, built, passed, failures }
     }
 
     /// Runs the steps in order. Adjacent steps of one group run at the same time.
@@ -32,10 +34,10 @@ impl Runner {
             group.iter().for_each(|step| self.build_for(step));
             match group {
                 _ if self.has_stopped() => return,
-                [step] => self.record_result(step, run_step(step)),
+                [step] => self.run_and_record(step, || run_step(step)),
                 _ => std::thread::scope(|scope| {
                     for step in group {
-                        scope.spawn(|| self.record_result(step, run_step_buffered(step, 0)));
+                        scope.spawn(|| self.run_and_record(step, || run_step_buffered(step, 0)));
                     }
                 }),
             }
@@ -45,7 +47,7 @@ impl Runner {
     /// Runs the steps in order, at the lowest priority. Their binaries must have been built.
     pub(super) fn run_at_lowest_priority(&self, steps: &[Step]) {
         for step in steps.iter().take_while(|_| !self.has_stopped()) {
-            self.record_result(step, run_step_buffered(step, NICENESS_MAX));
+            self.run_and_record(step, || run_step_buffered(step, NICENESS_MAX));
         }
     }
 
@@ -76,8 +78,12 @@ impl Runner {
         lacks_binary || !(self.keep_going || lock(&self.failures).is_empty())
     }
 
-    fn record_result(&self, step: &Step, result: Result<()>) {
-        match result {
+    fn run_and_record(&self, step: &Step, run: impl FnOnce() -> Result<()>) {
+        let start = Instant::now();
+        let result = run();
+        let record = |log: &ResultLog| log.record(&step.name, result.is_ok(), start.elapsed());
+        let recorded = self.log.as_ref().map_or(Ok(()), record);
+        match result.and(recorded) {
             Ok(()) => lock(&self.passed).push(step.name.clone()),
             Err(error) => lock(&self.failures).push(error),
         }
@@ -131,7 +137,7 @@ mod tests {
     fn a_failure_in_the_background_counts_and_stops_later_steps() {
         let steps = [step("a", "true"), step("b", "false"), step("c", "true"), step("d", "true")];
         for (keep_going, remaining) in [(false, "b,c,d"), (true, "b")] {
-            let runner = Runner::new(keep_going);
+            let runner = Runner::new(keep_going, None);
             runner.run_at_lowest_priority(&steps[..3]);
             runner.run_in_foreground(&steps[3..]);
             let error = runner.check_all_passed(steps.iter()).unwrap_err().to_string();

@@ -1,0 +1,94 @@
+//! Records the result of each step with its commit, so that a tier can be run in parts.
+//!
+//! The file `ci-results.tsv` in the target directory has a line for each run of a step: the step,
+//! the commit, `passed` or `failed`, and the seconds. Only a step's last line counts.
+
+use crate::project_files;
+use anyhow::{Result, ensure};
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Duration;
+
+pub(super) struct ResultLog {
+    path: PathBuf,
+    /// The commit that was checked out when this run began.
+    commit: String,
+}
+
+impl ResultLog {
+    pub(super) fn open() -> Result<ResultLog> {
+        fs::create_dir_all(project_files::target_dir())?;
+        let path = project_files::target_dir().join("ci-results.tsv");
+        Ok(ResultLog { path, commit: describe_checkout()? })
+    }
+
+    pub(super) fn record(&self, step: &str, has_passed: bool, time: Duration) -> Result<()> {
+        // The step may have seen files that were edited after this run began.
+        let is_unchanged = describe_checkout()? == self.commit;
+        let commit = if is_unchanged { &self.commit } else { MODIFIED };
+        let result = if has_passed { "passed" } else { "failed" };
+        let line = format!("{step}\t{commit}\t{result}\t{}\n", time.as_secs());
+        Ok(File::options()
+            .create(true)
+            .append(true)
+            .open(&self.path)?
+            .write_all(line.as_bytes())?)
+    }
+
+    /// The commit, the result and the seconds of the step's last run, separated by tabs.
+    pub(super) fn last_run(&self, step: &str) -> Option<String> {
+        let text = fs::read_to_string(&self.path).ok()?;
+        text.lines()
+            .rev()
+            .find_map(|line| Some(line.strip_prefix(step)?.strip_prefix('\t')?.into()))
+    }
+
+    /// Whether the step's last run passed on exactly the files that are checked out.
+    pub(super) fn has_passed(&self, step: &str) -> bool {
+        let passed = format!("{}\tpassed\t", self.commit);
+        self.commit != MODIFIED && self.last_run(step).is_some_and(|run| run.starts_with(&passed))
+    }
+}
+
+/// The first digits of the commit's hash.
+pub(super) fn short_commit() -> Result<String> {
+    git(&["rev-parse", "--short=8", "HEAD"])
+}
+
+fn describe_checkout() -> Result<String> {
+    let changes = git(&["--no-optional-locks", "status", "--porcelain"])?;
+    if changes.is_empty() { short_commit() } else { Ok(MODIFIED.to_owned()) }
+}
+
+fn git(args: &[&str]) -> Result<String> {
+    let output = Command::new("git").args(args).output()?;
+    ensure!(output.status.success(), "git: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(String::from_utf8(output.stdout)?.trim().to_owned())
+}
+
+/// Stands for the commit if there are uncommitted changes.
+const MODIFIED: &str = "modified";
+
+#[cfg(test)]
+mod tests {
+    use super::{MODIFIED, ResultLog};
+
+    #[test]
+    fn only_the_last_run_on_the_same_commit_counts() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let lines = "a 1 passed 5,a 1 failed 5,b 1 failed 5,b 1 passed 5,c 2 passed 5,\
+                     d modified passed 5,ef 1 passed 5,";
+        std::fs::write(&file, lines.replace(' ', "\t").replace(',', "\n")).unwrap();
+        let passed = |commit: &str| {
+            let log = ResultLog { path: file.path().into(), commit: commit.into() };
+            ["a", "b", "c", "d", "e"]
+                .into_iter()
+                .filter(|it| log.has_passed(it))
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(passed("1"), ["b"]);
+        assert!(passed(MODIFIED).is_empty());
+    }
+}
