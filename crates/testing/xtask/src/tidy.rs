@@ -30,6 +30,7 @@ pub(crate) fn run() -> Result<()> {
             complaints.push(format!("{name} is missing"));
         }
     }
+    check_versions(&mut complaints)?;
     compat::check(&mut complaints)?;
     transcript_quotes::check(&mut complaints)?;
     pages::check(&mut complaints)?;
@@ -112,9 +113,32 @@ fn check_crate_directory(dir: &Path, complaints: &mut Vec<String>) -> Result<()>
     Ok(())
 }
 
+/// The packages for other languages and tools have the version of the binary.
+fn check_versions(complaints: &mut Vec<String>) -> Result<()> {
+    let (version, chart) = (env!("CARGO_PKG_VERSION"), "packaging/helm/quorate/Chart.yaml");
+    for (file, line) in [
+        ("python/pyproject.toml", format!("version = \"{version}\"")),
+        (chart, format!("version: {version}")),
+        (chart, format!("appVersion: {version}")),
+        ("CHANGELOG.md", format!("## {version}")),
+    ] {
+        if !project_files::read_text(Path::new(file))?.lines().any(|found| found == line) {
+            complaints.push(format!("{file} lacks the line `{line}`"));
+        }
+    }
+    Ok(())
+}
+
 /// The pages that the root directory must contain.
-const REQUIRED_PAGES: &[&str] =
-    &["README.md", "ARCHITECTURE.md", "COMPAT.md", "CHANGELOG.md", "CONTRIBUTING.md", "LICENSE"];
+const REQUIRED_PAGES: &[&str] = &[
+    "README.md",
+    "ARCHITECTURE.md",
+    "COMPAT.md",
+    "CHANGELOG.md",
+    "CONTRIBUTING.md",
+    "SECURITY.md",
+    "LICENSE",
+];
 
 /// The maximum number of lines of a file, excluding its tests.
 const LINES_MAX: usize = 500;
