@@ -1,4 +1,4 @@
-//! `cargo xtask package`: builds a Debian package and an archive in `target/package`.
+//! `cargo xtask package`: builds a Debian package, an archive and their SBOM in `target/package`.
 //!
 //! The task builds the binary, and runs it to generate the manual and the shell completions. Then
 //! it adds the files of `packaging/` and the licences of all linked crates. The build is
@@ -31,7 +31,9 @@ pub(crate) fn run(args: &[&str]) -> Result<()> {
     pack_deb(&dir, version, &epoch, &deb)?;
     let archive = place.join(format!("quorate-{version}-{}.tar.gz", std::env::consts::ARCH));
     pack_archive(&dir, version, &epoch, &archive)?;
-    for path in [&deb, &archive] {
+    let sbom = place.join(format!("quorate-{version}.cdx.json"));
+    fs::write(&sbom, format!("{:#}\n", notices::sbom(&host_triple()?)?))?;
+    for path in [&deb, &archive, &sbom] {
         println!("{} ({} KiB)", path.display(), fs::metadata(path)?.len() / 1024);
     }
     Ok(())
@@ -43,6 +45,10 @@ fn build_binary(epoch: &str) -> Result<PathBuf> {
     command.args(["build", "--profile", "dist", "--locked", "-p", "quorate"]);
     command_output(command.env("SOURCE_DATE_EPOCH", epoch))?;
     Ok(project_files::target_dir().join("dist/quorate"))
+}
+
+fn host_triple() -> Result<String> {
+    command_output(Command::new("rustc").args(["--print", "host-tuple"]))
 }
 
 /// A staging directory that becomes the root of the package.
@@ -107,8 +113,7 @@ fn stage_files(dir: &StagingDir, binary: &Path) -> Result<()> {
     dir.write_gzipped("usr/share/doc/quorate/changelog", &fs::read("CHANGELOG.md")?)?;
     let own = fs::read_to_string("LICENSE")?;
     dir.write("usr/share/doc/quorate/copyright", own.as_bytes(), FILE_MODE)?;
-    let triple = command_output(Command::new("rustc").args(["--print", "host-tuple"]))?;
-    let notices = notices::notices_text("quorate", &triple)?;
+    let notices = notices::notices_text("quorate", &host_triple()?)?;
     dir.write_gzipped("usr/share/doc/quorate/third-party-licences", notices.as_bytes())
 }
 

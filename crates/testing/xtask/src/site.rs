@@ -54,6 +54,6 @@ fn wasm_compiler() -> Result<PathBuf> {
             .output();
         output.is_ok_and(|it| Path::new(String::from_utf8_lossy(&it.stdout).trim()).is_dir())
     };
-    let found = ["rustc".into(), cache.join("rust-wasm/bin/rustc")].into_iter().find(has_target);
+    let found = ["rustc".into(), cache.join("rust-cross/bin/rustc")].into_iter().find(has_target);
     found.with_context(|| format!("run `rustup target add {TARGET}`, or `.ci/install --full`"))
 }

@@ -189,7 +189,17 @@ fn full_tier_steps(commit: u64) -> Result<Vec<Step>> {
         step("api", ".ci/api 7b95caa && .ci/api 19ecdff3"),
         step("plain-clone", format!(".ci/plain-clone {TEST_COMMAND}")),
         step("kerberos", kerberos),
+        step("dependencies", ".ci/dependencies"),
+        step("workflows", ".ci/workflows"),
+        step("packaged-crates", "interop/deployment/packaged-crates \"$QUORATE_BIN\"")
+            .with_binary(BinaryProfile::Test),
+        step("portable", ".ci/portable"),
+        step("libfuzzer", ".ci/fuzz 10"),
+        step("soak", "\"$(dirname \"$QUORATE_BIN\")/soak\" --minutes 12")
+            .with_binary(BinaryProfile::Test),
     ]);
+    let target = |name| step(format!("target-{name}"), format!(".ci/target {name}"));
+    steps.extend(["macos", "windows", "arm", "musl"].map(target));
     let lists = mutants::mutant_files()?.into_keys();
     let mutants = |of| step(format!("mutants-{of}"), format!("cargo xtask mutants --of {of}"));
     steps.extend(lists.map(mutants));

@@ -1,8 +1,8 @@
 //! The licences of all crates that are linked into the binary, with the texts that the crates ship.
-//! Identical texts appear only once.
+//! Identical texts appear only once. The software bill of materials (SBOM) lists the same crates.
 
 use anyhow::{Context, Result};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
 use std::fs;
@@ -11,10 +11,7 @@ use std::process::Command;
 
 /// The notices of a package that is built for this target, as one text.
 pub(crate) fn notices_text(root: &str, triple: &str) -> Result<String> {
-    let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-    command.args(["metadata", "--format-version=1", "--locked", "--filter-platform"]);
-    let metadata: Value =
-        serde_json::from_str(&super::command_output(command.arg(triple.trim()))?)?;
+    let metadata = cargo_metadata(triple)?;
     let mut list = String::new();
     let mut texts: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for package in
@@ -39,6 +36,39 @@ pub(crate) fn notices_text(root: &str, triple: &str) -> Result<String> {
         write!(all, "\n{}\n{}\n\n{}\n", "=".repeat(80), names.join(", "), text.trim())?;
     }
     Ok(all)
+}
+
+/// The SBOM of the binary for this target, in the format CycloneDX 1.5.
+pub(crate) fn sbom(triple: &str) -> Result<Value> {
+    let metadata = cargo_metadata(triple)?;
+    let linked = linked_packages(&metadata, "quorate").context("unexpected cargo metadata")?;
+    let crates = linked.into_iter().map(|package| {
+        let [name, version, license] =
+            ["name", "version", "license"].map(|field| package[field].as_str().unwrap_or_default());
+        // Old manifests write `MIT/Apache-2.0`, which is not an SPDX expression.
+        json!({
+            "type": "library", "name": name, "version": version,
+            "purl": format!("pkg:cargo/{name}@{}", version.replace('+', "%2B")),
+            "licenses": [{ "expression": license.replace('/', " OR ") }],
+        })
+    });
+    let preact = json!({
+        "type": "library", "name": "preact", "purl": "pkg:npm/preact",
+        "licenses": [{ "expression": "MIT" }],
+    });
+    let program =
+        json!({ "type": "application", "name": "quorate", "version": env!("CARGO_PKG_VERSION") });
+    Ok(json!({
+        "bomFormat": "CycloneDX", "specVersion": "1.5", "version": 1,
+        "metadata": { "component": program },
+        "components": crates.chain([preact]).collect::<Vec<_>>(),
+    }))
+}
+
+fn cargo_metadata(triple: &str) -> Result<Value> {
+    let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+    command.args(["metadata", "--format-version=1", "--locked", "--filter-platform"]);
+    Ok(serde_json::from_str(&super::command_output(command.arg(triple.trim()))?)?)
 }
 
 /// The third-party packages that the binary is linked with, sorted by name.

@@ -1,0 +1,13 @@
+name: Prepare
+description: Provides what the scripts expect beyond a bare Debian with Rust
+runs:
+  using: composite
+  steps:
+    - uses: mamba-org/setup-micromamba@v2
+      with:
+        init-shell: none
+    - shell: bash
+      # The clone belongs to the runner's user, and the container runs as root.
+      run: |
+        git config --global --add safe.directory "$GITHUB_WORKSPACE"
+        rustup component add clippy rustfmt

@@ -1,0 +1,43 @@
+name: Nightly
+on:
+  schedule:
+    - cron: "17 1 * * *"
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  full-tier:
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [1, 2, 3, 4, 5, 6]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 300
+    container:
+      image: rust:1.95-bookworm
+      # The tests create network namespaces and mount file systems.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The checks of upgrades and of the API build earlier releases.
+          fetch-depth: 0
+      - uses: ./.github/actions/prepare
+      - run: .ci/run --full --keep-going --part ${{ matrix.part }}/6
+  new-seeds:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 300
+    container:
+      image: rust:1.95-bookworm
+      # The tests create network namespaces and mount file systems.
+      options: --privileged --init
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          # The checks of upgrades and of the API build earlier releases.
+          fetch-depth: 0
+      - uses: ./.github/actions/prepare
+      - run: .ci/install --full
+      - run: .ci/dependencies --advisories
+      - run: .ci/seeds 24000
+        if: ${{ !cancelled() }}
