@@ -44,10 +44,10 @@ pub(crate) fn open_group_sockets(
     inlet.bind(&address.into()).map_err(|error| error_with_context(address, &error))?;
     match mode {
         BroadcastMode::Multicast { group, interface, hops } => {
-            let on = interface.as_ref().map(|name| format!(" on {name}")).unwrap_or_default();
+            let place = interface.clone().unwrap_or_else(|| group.to_string());
             platform::join_multicast(&inlet, &outlet, group.ip(), interface.as_deref())
                 .and_then(|()| set_multicast_range(&outlet, *group, *hops))
-                .map_err(|error| error_with_context(format!("{group}{on}"), &error))?;
+                .map_err(|error| error_with_context(place, &error))?;
         }
         BroadcastMode::Broadcast(_) => outlet.set_broadcast(true)?,
         BroadcastMode::Each => {}
