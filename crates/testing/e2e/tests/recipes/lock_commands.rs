@@ -123,8 +123,22 @@ fn a_command_is_killed_when_its_lock_is_lost_or_its_parent_dies() -> Result<()> 
 }
 
 /// A script that starts a process and prints its id. That process ignores SIGTERM, has lost its
-/// parent, and runs in its own Unix session.
-const STUBBORN: &str = "trap '' TERM; (setsid sleep 300 & echo $!); sleep 300";
+/// parent, and runs in its own Unix session. Where orphans cannot be adopted, it loses its parent
+/// only when the command is stopped.
+const STUBBORN: &str = if platform::SUPERVISES_ALL_DESCENDANTS {
+    "trap '' TERM; (setsid sleep 300 & echo $!); sleep 300"
+} else {
+    "setsid sh -c 'trap \"\" TERM; echo $$; exec sleep 300' & sleep 300"
+};
+
+#[test]
+fn limited_supervision_causes_a_warning() -> Result<()> {
+    let server = Server::start(ServerKind::QUORATE, Config::default())?;
+    let output = held("lock", &server, &[], "true")?.output()?;
+    let warns = String::from_utf8(output.stderr)?.contains("the command can outlive the lock");
+    ensure!(output.status.success() && warns != platform::SUPERVISES_ALL_DESCENDANTS);
+    Ok(())
+}
 
 #[test]
 fn a_command_is_killed_before_its_session_can_expire() -> Result<()> {

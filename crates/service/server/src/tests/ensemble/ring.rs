@@ -45,6 +45,9 @@ fn writes_travel_by_unicast_multicast_and_broadcast() {
     let multicast = [TOTEM, UDP, group("239.192.0.1"), ("quorate.totem.interface", "lo")];
     let broadcast = [TOTEM, UDP, group("127.255.255.255")];
     for (options, copies) in [(&[TOTEM, UDP][..], 2), (&multicast, 1), (&broadcast, 1)] {
+        if options == multicast && !has_multicast() {
+            continue;
+        }
         let ensemble = Ensemble::start(options);
         ensemble.await_all();
         for index in 0..3 {
@@ -56,6 +59,13 @@ fn writes_travel_by_unicast_multicast_and_broadcast() {
         assert_eq!(sent / packets, copies, "{sent} datagrams with {options:?}");
         ensemble.await_count(2, "datagrams_received", packets);
     }
+}
+
+/// False only with the portable implementations.
+fn has_multicast() -> bool {
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap().into();
+    let joined = platform::join_multicast(&socket, &socket, [239, 192, 0, 1].into(), Some("lo"));
+    !joined.is_err_and(|error| error.kind() == std::io::ErrorKind::Unsupported)
 }
 
 #[test]
