@@ -1,7 +1,6 @@
 //! The clock with which a client measures its session's timeouts.
 
 use base::Time;
-use std::time::Duration;
 use tokio::time::Instant;
 
 /// The current time, including time during which the machine was suspended. The servers keep
@@ -15,7 +14,7 @@ pub(crate) fn now() -> Time {
     let clock = rustix::time::ClockId::Monotonic;
     let now = rustix::time::clock_gettime(clock);
     let seconds = u64::try_from(now.tv_sec).unwrap_or_default();
-    Time::ZERO + Duration::new(seconds, u32::try_from(now.tv_nsec).unwrap_or_default())
+    Time::ZERO + std::time::Duration::new(seconds, u32::try_from(now.tv_nsec).unwrap_or_default())
 }
 
 /// The current time. On other systems it may exclude time during which the machine was suspended.
