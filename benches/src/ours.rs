@@ -3,7 +3,7 @@
 
 use crate::{Applied, Ensemble, Load, RECENT};
 use base::{Lsn, Machine, NodeId, Rng, Time, Zxid};
-use broadcast::{DurableRecord, Input, LinkId, Output, Proposal, RequestTag, ServingRole};
+use broadcast::{Input, LinkId, Output, Proposal, Record, RequestTag, ServingRole};
 use bytes::Bytes;
 use paxos::Paxos;
 use raft::{Configuration, Raft};

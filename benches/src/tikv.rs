@@ -111,7 +111,8 @@ impl Members {
         if let Some(hard) = ready.hs() {
             store.set_hardstate(hard.clone());
         }
-        if last % RECENT as u64 > 0 && last / RECENT as u64 > (last - 1) / RECENT as u64 {
+        if !last.is_multiple_of(RECENT as u64) && last / RECENT as u64 > (last - 1) / RECENT as u64
+        {
             store.compact(last - RECENT as u64).expect("it is there");
         }
         drop(store);

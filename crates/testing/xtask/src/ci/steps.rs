@@ -189,6 +189,7 @@ fn full_tier_steps(commit: u64) -> Result<Vec<Step>> {
         step("api", ".ci/api 7b95caa && .ci/api 19ecdff3"),
         step("plain-clone", format!(".ci/plain-clone {TEST_COMMAND}")),
         step("kerberos", kerberos),
+        step("benches", "cd benches && cargo clippy --quiet --locked --all-targets -- -D warnings"),
         step("dependencies", ".ci/dependencies"),
         step("workflows", ".ci/workflows"),
         step("packaged-crates", "interop/deployment/packaged-crates \"$QUORATE_BIN\"")
