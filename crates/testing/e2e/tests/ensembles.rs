@@ -7,4 +7,5 @@ mod observer_masters;
 mod oracle;
 mod partitions;
 mod priorities;
+mod smoke;
 mod synchronization;
