@@ -109,6 +109,8 @@ pub(crate) struct MemberDriver {
     snapshot_due: bool,
     /// Whether the snapshot in progress is that of a state received from another member.
     is_installing: bool,
+    /// Whether the member has recovered data, or has served, since its files were last copied.
+    has_uncopied_history: bool,
     reads_due: Vec<DiskReadRequest>,
     failure: FatalErrorSignal,
     role_tracker: RoleChangeTracker,
@@ -132,6 +134,8 @@ pub(crate) struct MemberDriverParts {
     pub(crate) member: Member<MemberSharedState>,
     /// The initial outputs, which the member's recovery returned.
     pub(crate) outputs: Vec<Output>,
+    /// Whether the member has recovered any data.
+    pub(crate) has_history: bool,
     pub(crate) journal: JournalCommitQueue,
     pub(crate) hub: Arc<TreeAndConnections>,
     pub(crate) peers: PeerLinks,
@@ -193,6 +197,7 @@ impl MemberDriver {
             sync_warning,
             snapshot_due: false,
             is_installing: false,
+            has_uncopied_history: inputs.has_history,
             reads_due: Vec::new(),
             failure: signal,
             role_tracker: RoleChangeTracker::default(),

@@ -362,18 +362,18 @@ where
 {
     let mut rng = crate::process::seeded_rng().map_err(StartError::System)?;
     let NetworkEndpoints { ports, handshakes, mut peers, .. } = entrances;
-    let dirs = settings.dirs();
     if let Some(options) = &mut peers.udp {
         let taken = udp::next_incarnation(disk, &settings.config.storage.data_dir, clock.wall());
         options.incarnation = taken.map_err(RecoverError::Storage)?;
     }
     let RecoveredData { tree, slots, restore_report, start, times } = recovered_data;
+    let has_history = start.replayed || tree.last_zxid() > base::Zxid::ZERO;
     let connections =
         Arc::new(TreeAndConnections::with_limits(tree, ResourceLimits::new(&settings), clock));
     let snapshots = if settings.is_diskless() {
         SnapshotRunner::disabled()
     } else {
-        SnapshotRunner::new(disk.clone(), dirs.snapshots(), settings.snapshot_options())
+        SnapshotRunner::new(disk.clone(), &settings)
     };
     let published = Arc::new(PublishedMemberState::default());
     let mut outputs = Vec::new();
@@ -404,6 +404,7 @@ where
     let driver = MemberDriver::new(MemberDriverParts {
         member,
         outputs,
+        has_history,
         journal,
         hub: Arc::clone(&connections),
         peers: PeerLinks::new(Arc::clone(&home)),

@@ -13,6 +13,7 @@ mod resources;
 mod secure;
 mod slow_disk;
 mod space;
+mod state_transfer;
 mod top;
 
 use crate::{LockError, Options, Server, StartError};

@@ -45,17 +45,25 @@ pub fn back_up_dropped<D: Disk>(
     disk.sync_dir(&dir).at(&dir)
 }
 
-fn copy_file<D: Disk>(disk: &D, from: &Path, to: &Path) -> Result<(), Error> {
+/// Leaves holes for blocks of zeros, so that preallocated space takes no room in the copy.
+pub(crate) fn copy_file<D: Disk>(disk: &D, from: &Path, to: &Path) -> Result<(), Error> {
     let (source, mut target) = (disk.open(from).at(from)?, disk.create(to).at(to)?);
-    let (mut buffer, mut offset) = (vec![0; COPY_BYTES], 0);
+    let (mut buffer, mut offset, mut is_hole) = (vec![0; COPY_BYTES], 0, false);
     while let count @ 1.. = read_fully(&source, offset, &mut buffer).at(from)? {
-        target.write_at(offset, &buffer[..count]).at(to)?;
+        is_hole = buffer == ZEROS;
+        if !is_hole {
+            target.write_at(offset, &buffer[..count]).at(to)?;
+        }
         offset += count as u64;
+    }
+    if is_hole {
+        target.set_len(offset).at(to)?;
     }
     target.sync_data().at(to)
 }
 
 const COPY_BYTES: usize = 64 * 1024;
+static ZEROS: [u8; COPY_BYTES] = [0; COPY_BYTES];
 
 #[cfg(test)]
 mod tests {

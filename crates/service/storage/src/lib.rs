@@ -28,6 +28,7 @@ mod markers;
 mod names;
 mod purge;
 mod recovery;
+mod replaced_backup;
 mod reset;
 pub mod simulated;
 mod snapshot;
@@ -61,6 +62,7 @@ pub use recovery::{
     DataDirState, Recovery, RecoveryOptions, RestoreError, RestoreReport, RestoreStart,
     RestoreTarget,
 };
+pub use replaced_backup::back_up_replaced;
 pub use reset::{TruncateOutcome, has_unfinished_install};
 pub use snapshot::{
     SnapshotDigest, SnapshotItem, SnapshotReader, SnapshotTrailer, SnapshotWriter, WrittenSnapshot,

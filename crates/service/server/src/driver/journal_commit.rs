@@ -72,6 +72,12 @@ impl MemberDriver {
         Ok(())
     }
 
+    /// Whether the snapshot in progress replaces files that must be copied first. A transfer that is
+    /// repeated before the member serves must not overwrite the copy from the first attempt.
+    pub(crate) fn take_backup_request(&mut self) -> bool {
+        self.is_installing && std::mem::take(&mut self.has_uncopied_history)
+    }
+
     /// Makes the appended records durable, and waits for that. Returns the last durable record;
     /// `None` if there was nothing to commit, or the disk failed.
     pub(super) fn commit(&mut self) -> Option<Lsn> {

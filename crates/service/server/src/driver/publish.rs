@@ -16,6 +16,7 @@ impl MemberDriver {
     pub(crate) fn publish_role_status(&mut self) {
         let Some(status) = self.member.status() else { return };
         self.serving_role = status.serving.then_some(status.role);
+        self.has_uncopied_history |= status.serving;
         if self.serving_role.is_none() {
             self.latencies.discard_pending();
             self.samples.discard_pending();

@@ -7,47 +7,71 @@
 use crate::driver::MemberDriver;
 use crate::process::sync::{lock, unwrap_or_abort};
 use crate::service::SharedServerState;
+use crate::settings::Settings;
 use crate::state::hub::TreeAndConnections;
 use crate::status::counters::millis;
 use base::Zxid;
+use broadcast::LogFormat;
 use node::{Input, SnapshotOptions, SnapshotStartResult, SnapshotTask};
 use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
-use storage::Disk;
+use storage::{DataDirs, Disk};
 
 /// Takes one snapshot of the hub's tree. Returns its zxid or, on failure, its zxid and the reason.
 type TakeSnapshotFn = dyn Fn(&TreeAndConnections, &dyn Fn() -> bool) -> Result<Zxid, (Zxid, storage::Error)>
     + Send
     + Sync;
 
+/// [`storage::back_up_replaced`] for the server's directories. Returns the place of the copy.
+type BackUpReplacedFn = dyn Fn() -> Result<PathBuf, storage::Error> + Send + Sync;
+
 /// Takes snapshots on some disk, one at a time.
 pub(crate) struct SnapshotRunner {
     /// The function that writes a snapshot. It is `None` on an observer that keeps no state on
     /// disk; such a member continues as if the snapshot had been taken.
     take: Option<Arc<TakeSnapshotFn>>,
+    /// `None` unless the engine has a journal. ZAB detects itself which transactions it drops.
+    back_up_replaced: Option<Box<BackUpReplacedFn>>,
     /// The number of snapshots that have finished.
     ended: Mutex<u64>,
     one_ended: Condvar,
 }
 
 impl SnapshotRunner {
-    /// Writes snapshots to `dir` on `disk`.
-    pub(crate) fn new<D>(disk: D, dir: PathBuf, options: SnapshotOptions) -> SnapshotRunner
+    /// Writes snapshots to the data directory on `disk`.
+    pub(crate) fn new<D>(disk: D, settings: &Settings) -> SnapshotRunner
     where
         D: Disk + Send + Sync + 'static,
     {
+        let mut runner = SnapshotRunner::disabled();
+        if settings.engine().capabilities().store == LogFormat::Journal {
+            let (disk, dirs) = (disk.clone(), settings.dirs());
+            // The copy has the layout of a data directory, so that the tools can read it.
+            let root = settings.config.storage.data_dir.join(REPLACED_DATA_DIR);
+            let copy =
+                DataDirs::single(root.join(settings.engine().capabilities().folder)).snapshots();
+            runner.back_up_replaced = Some(Box::new(move || {
+                storage::back_up_replaced(&disk, &dirs, &copy).map(|()| root.clone())
+            }));
+        }
+        let (dir, options) = (settings.dirs().snapshots(), settings.snapshot_options());
         let take =
             Arc::new(move |connections: &TreeAndConnections, await_log: &dyn Fn() -> bool| {
                 take_snapshot(connections, &disk, &dir, options, await_log)
             });
-        SnapshotRunner { take: Some(take), ended: Mutex::default(), one_ended: Condvar::new() }
+        SnapshotRunner { take: Some(take), ..runner }
     }
 
     /// Writes no snapshots.
     pub(crate) fn disabled() -> SnapshotRunner {
-        SnapshotRunner { take: None, ended: Mutex::default(), one_ended: Condvar::new() }
+        SnapshotRunner {
+            take: None,
+            back_up_replaced: None,
+            ended: Mutex::default(),
+            one_ended: Condvar::new(),
+        }
     }
 
     /// Starts a snapshot that the member has requested. When it finishes, the member gets
@@ -99,6 +123,7 @@ impl SnapshotRunner {
 
     /// Takes the snapshot that the member expects, and reports the result to it.
     fn take_and_report(&self, state: &Arc<SharedServerState>) -> Result<Zxid, String> {
+        self.keep_replaced_files(state);
         let started = Instant::now();
         let await_log = || {
             state.settings.config.ensemble.is_none()
@@ -127,6 +152,25 @@ impl SnapshotRunner {
         *lock(&self.ended) += 1;
         self.one_ended.notify_all();
         taken.map_err(|(_, error)| error.to_string())
+    }
+
+    /// Copies the member's files if this snapshot is that of a received state. The member catches
+    /// up even without a copy, because the ensemble would otherwise lose a voter.
+    fn keep_replaced_files(&self, state: &Arc<SharedServerState>) {
+        let Some(back_up) = &self.back_up_replaced else { return };
+        if !state.with_driver(MemberDriver::take_backup_request) {
+            return;
+        }
+        match back_up() {
+            Ok(path) => tracing::warn!(
+                path = %path.display(),
+                "a state transfer replaces this member's data; a copy is kept until the next \
+                 transfer. It matters only if other members have lost data or were restored"
+            ),
+            Err(error) => tracing::warn!(
+                %error, "a state transfer replaces this member's data, and no copy can be kept"
+            ),
+        }
     }
 }
 
@@ -181,6 +225,8 @@ pub(crate) fn take_snapshot<D: Disk>(
     Ok(zxid)
 }
 
+/// The directory in `dataDir` with the data that the last state transfer replaced.
+const REPLACED_DATA_DIR: &str = "quorate.replaced";
 /// No pause follows a step that is shorter than this. Such a step has only encoded znodes without
 /// writing to the disk, and a pause would take longer than the step did.
 const WRITE_TIME_MIN: Duration = Duration::from_micros(400);

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use storage::simulated::{DiskOperation, SimulatedDisk};
 use wire::OpCode;
 
-fn start(disk: &SimulatedDisk, config: &Config) -> Server {
+pub(super) fn start(disk: &SimulatedDisk, config: &Config) -> Server {
     Server::start_on(disk.clone(), config.clone(), options()).unwrap()
 }
 
@@ -23,7 +23,7 @@ fn wait_until(is_done: impl Fn() -> bool) {
     }
 }
 
-fn connect(server: &Server) -> Client {
+pub(super) fn connect(server: &Server) -> Client {
     let until = Instant::now() + TIMEOUT;
     loop {
         wait_until(|| matches!(server.handle().health(), Health::Serving(_)));
@@ -98,7 +98,7 @@ fn a_failed_sync_fails_the_liveness_check() {
 }
 
 /// The configurations of three members, each with its own IP address.
-fn members(engine: &str) -> [Config; 3] {
+pub(super) fn members(engine: &str) -> [Config; 3] {
     static GIVEN: AtomicU8 = AtomicU8::new(200);
     let [.., high, low] = std::process::id().to_be_bytes();
     let ip = || Ipv4Addr::new(127, high, low, GIVEN.fetch_add(1, Ordering::Relaxed));
@@ -136,6 +136,24 @@ fn waits_with_a_received_state(engine: &str) {
     let [second, third] = [1, 2].map(|n| start(&disks[n], &configs[n]));
     let mut key = connect(&third);
     assert!((0..20).all(|node| write(&mut key, node)));
+    let [second, third] = leave_first_member_behind([second, third], &disks, &configs);
+    disks[0].set_capacity(Some(256 << 10));
+    let full = start(&disks[0], &configs[0]);
+    wait_until(|| waits_for_space(&full));
+    let alarm = full.handle().alarms().pop().unwrap();
+    assert!(alarm.message.contains("snapshot"), "{engine}: {alarm}");
+    let resumed = resume(full, &disks[0], &configs[0]);
+    assert_has(&mut connect(&resumed), 20);
+    [resumed, second, third].into_iter().for_each(Server::stop);
+}
+
+/// Makes the first member need a state transfer.
+pub(super) fn leave_first_member_behind(
+    [second, third]: [Server; 2],
+    disks: &[SimulatedDisk],
+    configs: &[Config],
+) -> [Server; 2] {
+    let mut key = connect(&third);
     assert!((0..600).all(|_| key.set("/", b"") == 0));
     // Members that have restarted from a snapshot no longer have the entries before it.
     let [second, third] = [(1, second), (2, third)].map(|(n, server)| {
@@ -146,14 +164,7 @@ fn waits_with_a_received_state(engine: &str) {
         start(&disks[n], &configs[n])
     });
     drop([connect(&second), connect(&third)]);
-    disks[0].set_capacity(Some(256 << 10));
-    let full = start(&disks[0], &configs[0]);
-    wait_until(|| waits_for_space(&full));
-    let alarm = full.handle().alarms().pop().unwrap();
-    assert!(alarm.message.contains("snapshot"), "{engine}: {alarm}");
-    let resumed = resume(full, &disks[0], &configs[0]);
-    assert_has(&mut connect(&resumed), 20);
-    [resumed, second, third].into_iter().for_each(Server::stop);
+    [second, third]
 }
 
 const ENGINES: [&str; 4] = ["zab", "raft", "paxos", "totem"];

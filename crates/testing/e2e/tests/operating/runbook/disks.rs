@@ -21,6 +21,7 @@ on_each_engine!(
     a_disk_from_before_the_growth_does_not_lead_alone,
     a_member_with_another_history_stops_and_keeps_its_files,
     a_restarted_member_keeps_the_writes_that_its_leader_lacks,
+    a_member_keeps_the_writes_that_a_state_transfer_replaces,
     copies_of_all_members_are_restored_with_recover,
     a_member_of_another_ensemble_is_refused,
     a_survivor_starts_a_new_ensemble,
@@ -308,6 +309,25 @@ fn a_restarted_member_keeps_the_writes_that_its_leader_lacks(kind: &ServerKind) 
     }
     ensure!(shown.contains("create /forgotten") || shown.contains("request Create "), "{shown}");
     ensemble.check_all_have_znodes(&["/a", "/b"])
+}
+
+/// The restored members have moved on so far that no entries are left to compare.
+fn a_member_keeps_the_writes_that_a_state_transfer_replaces(kind: &ServerKind) -> Result<()> {
+    let mut ensemble = with_forgotten_write(kind)?;
+    ensemble.kill(0)?;
+    for n in [1, 2] {
+        ensemble.add_config_line(n, "commitLogCount=500");
+        ensemble.restart(n)?;
+    }
+    (0..250).try_for_each(|n| write(&ensemble, 1, &format!("/b/{n}")))?;
+    ensemble.start_all()?;
+    ensemble.wait_for_log(0, "a copy is kept until the next transfer")?;
+    ensure!(!ensemble.znode_paths(0)?.iter().any(|path| path == "/forgotten"));
+    let copy = ensemble.data_directory(0).join("quorate.replaced");
+    let backup = quorate_command("backup")?.arg("--from-data").arg(copy).arg("-").output()?;
+    let has_write = String::from_utf8_lossy(&backup.stdout).contains("/forgotten");
+    ensure!(has_write, "{}", String::from_utf8_lossy(&backup.stderr));
+    Ok(())
 }
 
 /// Each copy knows of a later start of the members that were copied before it.
