@@ -37,7 +37,7 @@ use base::{Lsn, NodeId, Rng, Time};
 use broadcast::{BootstrapPolicy, Output, RecoveredJournal};
 use bytes::Bytes;
 use files::ConfigFileComparison;
-use only_voter::SoleVoterCheck;
+use only_voter::SoleVoterLogFreshness;
 use start_numbers::OutdatedDiskDetector;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -63,7 +63,7 @@ pub struct AdmissionState {
     /// Whether the member joined with an empty disk and has been lost ever since, and so has never
     /// voted.
     is_newcomer: bool,
-    only_voter: SoleVoterCheck,
+    only_voter: SoleVoterLogFreshness,
     starts: OutdatedDiskDetector,
     initial: Configuration,
     files: ConfigFileComparison,
@@ -99,7 +99,7 @@ impl AdmissionState {
             disk_token: None,
             is_lost,
             is_newcomer: false,
-            only_voter: SoleVoterCheck::Confirmed,
+            only_voter: SoleVoterLogFreshness::Confirmed,
             starts: OutdatedDiskDetector::default(),
             initial: initial.clone(),
             files: ConfigFileComparison::default(),
@@ -156,7 +156,7 @@ impl AdmissionState {
     #[must_use]
     #[inline]
     pub fn may_vote(&self) -> bool {
-        !self.is_lost && !self.is_empty() && self.only_voter == SoleVoterCheck::Confirmed
+        !self.is_lost && !self.is_empty() && self.only_voter == SoleVoterLogFreshness::Confirmed
     }
 
     /// Whether this member belongs to no ensemble yet.
@@ -402,7 +402,7 @@ impl AdmissionState {
 
     /// Whether [`AdmissionState::advance_with_peers`] may have something to do.
     pub(crate) fn may_advance(&self) -> bool {
-        let is_waiting = self.only_voter != SoleVoterCheck::Confirmed;
+        let is_waiting = self.only_voter != SoleVoterLogFreshness::Confirmed;
         self.is_empty() || self.is_upgrading() || self.starts.has_unrecorded || is_waiting
     }
 

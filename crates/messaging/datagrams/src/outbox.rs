@@ -119,11 +119,11 @@ mod tests {
         }
         let wanted =
             |recipient| recipient == Recipient::All || recipient == Recipient::One(NodeId(member));
-        let batchs = outbox.batches(wanted).inspect(|batch| {
+        let batches = outbox.batches(wanted).inspect(|batch| {
             let is_right = |byte: &u8| [0, member as u8].contains(byte);
             assert!(outbox.bytes[batch.bytes.clone()].iter().all(is_right));
         });
-        batchs
+        batches
             .map(|batch| {
                 outbox.bytes[batch.bytes].chunks(batch.segment_len).map(<[u8]>::len).collect()
             })

@@ -72,7 +72,7 @@ pub(crate) async fn handle_request(
     authorize(&datacenters.lan_host, validator, access, &params.subject)?;
     match request.method {
         "GET" => read_notes(&datacenters.lan_host, params).await,
-        "PUT" => write_note(&datacenters.lan_host, params, request.body).await,
+        "PUT" => write_service_note(&datacenters.lan_host, params, request.body).await,
         method => Err((405, format!("method {method} not allowed"))),
     }
 }
@@ -138,7 +138,7 @@ async fn read_notes(
     Ok(notes_response(host, &subject, seen))
 }
 
-async fn write_note(
+async fn write_service_note(
     host: &GossipHost,
     params: NotesParams,
     body: &[u8],
@@ -156,7 +156,7 @@ async fn write_note(
     let written = host.with_registry(|registry, now, out| {
         // Without a context, the write replaces all notes that this agent currently has.
         let vector = vector.unwrap_or_else(|| registry.notes(&subject).context);
-        registry.write_note(now, &subject, note, &vector, &mut seen, out)
+        registry.write_service_note(now, &subject, note, &vector, &mut seen, out)
     });
     written.map_err(|refused| (400, refused.to_string()))?;
     let told = notes_response(host, &subject, seen.clone());

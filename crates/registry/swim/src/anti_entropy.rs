@@ -97,8 +97,8 @@ impl Swim {
     /// Pings a peer to check whether its digest still differs. The next regular ping to that peer
     /// might not be due for minutes.
     pub(crate) fn recheck_digest(&mut self, out: &mut Vec<Output>) {
-        let mismatchs = &self.anti_entropy.differences;
-        let last = mismatchs.iter().max_by_key(|(_, mismatch)| mismatch.seen);
+        let mismatches = &self.anti_entropy.differences;
+        let last = mismatches.iter().max_by_key(|(_, mismatch)| mismatch.seen);
         if let Some(to) = last.and_then(|(id, _)| self.recipient(*id)) {
             let number = self.next_sequence_number();
             self.send_datagram(to, DatagramKind::Ping, number, None, out);

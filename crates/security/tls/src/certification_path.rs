@@ -6,8 +6,8 @@
 //! extensions marked as critical, and many signature algorithms. `webpki` has no options to allow
 //! these.
 //!
-//! `webpki` is therefore given an *outline* of each certificate, with only the fields that it has
-//! to check. In an outline, the key and the signature are replaced by indexes. When `webpki`
+//! `webpki` is therefore given a *placeholder* for each certificate, with only the fields that it
+//! has to check. In a placeholder, the key and the signature are replaced by indexes. When `webpki`
 //! verifies a signature, [`ChainValidator`] uses these indexes to find the real certificates and
 //! verify the real signature. [`crate::purpose`] checks the omitted extensions.
 
@@ -48,9 +48,8 @@ pub(crate) fn find_certification_path(
     Ok(links)
 }
 
-/// The real certificates. This type is passed to `webpki` as the signature algorithm of the
-/// outlines. When `webpki` asks this type to verify an outline's signature, the type verifies the
-/// real certificate's signature instead.
+/// Validates one chain with `webpki`, to which it passes itself as the signature algorithm of the
+/// placeholders. Asked to verify a placeholder's signature, it verifies the real certificate's.
 #[derive(Debug)]
 struct ChainValidator<'a> {
     /// The peer's own certificate is first.
@@ -96,7 +95,7 @@ impl<'a> ChainValidator<'a> {
             anchors.push(TrustAnchor { subject_public_key_info: key.into(), ..ca.clone() });
         }
         let own = EndEntityCert::try_from(&self.placeholders[0])?;
-        // Outlines have no extended key usage, so any usage is accepted.
+        // Placeholders have no extended key usage, so any usage is accepted.
         let (others, any) = (&self.placeholders[1..], KeyUsage::client_auth());
         let path = own.verify_for_usage(&[self], &anchors, others, now, any, None, None)?;
         let index_of =
@@ -125,7 +124,7 @@ impl SignatureVerificationAlgorithm for ChainValidator<'_> {
     fn verify_signature(
         &self,
         key: &[u8],
-        _outline: &[u8],
+        _placeholder: &[u8],
         signature: &[u8],
     ) -> Result<(), InvalidSignature> {
         let index = |bytes: &[u8]| bytes.try_into().map(usize::from_be_bytes);
@@ -151,7 +150,7 @@ impl SignatureVerificationAlgorithm for ChainValidator<'_> {
     }
 }
 
-/// Builds the outline that `webpki` sees for the certificate at this index of the chain.
+/// Builds the placeholder that `webpki` sees for the certificate at this index of the chain.
 fn placeholder_certificate(certificate: TbsCertificate<'_>, index: usize) -> der::Result<Vec<u8>> {
     let is_kept = |extension: &Extension<'_>| {
         let name = extension.name.value();
@@ -251,7 +250,7 @@ const VERSION_3: u8 = 2;
 const ALTERNATIVE_NAMES: &[u8] = &[0x55, 0x1D, 17];
 const BASIC_CONSTRAINTS: &[u8] = &[0x55, 0x1D, 19];
 const NAME_CONSTRAINTS: &[u8] = &[0x55, 0x1D, 30];
-/// The OID of the outlines' signature algorithm: 2.999, which is reserved for examples. It never
+/// The OID of the placeholders' signature algorithm: 2.999, reserved for examples. It never
 /// leaves this module.
 const BY_INDEX: &[u8] = &[0x06, 2, 0x88, 0x37];
 const SHA_1_ADVICE: &str = "such signatures can be forged, so have the CA sign with SHA-256";

@@ -129,7 +129,7 @@ struct KeeperState {
     /// The local sessions, which only this member knows.
     local_sessions: SessionTracker,
     /// Global sessions that have ended recently.
-    ended_sessions: local_sessions::RecentlyEndedSessions,
+    ended_sessions: local_sessions::RecentlyEndedGlobalSessions,
     session_ids: SessionIdGenerator,
     /// Pending actions on connections, oldest first.
     ready_actions: Vec<ConnectionAction>,
@@ -211,7 +211,7 @@ impl Keeper {
             ages: (!config.alone).then(ZnodeAges::default),
             sessions: SessionTracker::new(config.tick),
             local_sessions: SessionTracker::new(config.tick),
-            ended_sessions: local_sessions::RecentlyEndedSessions::default(),
+            ended_sessions: local_sessions::RecentlyEndedGlobalSessions::default(),
             session_ids: SessionIdGenerator::new(config.server_id, wall),
             ready_actions: Vec::new(),
             divergence: divergence::DivergenceDetector::default(),

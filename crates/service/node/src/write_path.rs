@@ -75,7 +75,7 @@ pub(crate) trait WritePath: Debug + Sync {
     ) -> Option<Zxid>;
 
     /// Whether the configuration of a new view replaces the one in the tree.
-    fn replaces_configuration(
+    fn view_replaces_tree_config(
         &self,
         engine: &dyn MemberEngine,
         tree: &Tree,

@@ -50,7 +50,7 @@ pub use admin::handle::{Health, ServerHandle};
 pub use admin::server_view::{MetricsSnapshot, ServerView};
 pub use jobs::bootstrap::permit_bootstrap;
 pub use jobs::export::ExportedSnapshot;
-pub use jobs::migration::{MigrationError, StoppedServer};
+pub use jobs::migration::{LockedServerData, MigrationError};
 pub use jobs::restore::RestoreError;
 pub use node::EngineKind;
 pub use node::migration::{DataSummary, MigrationReport, SurvivorData, SurvivorLogPosition};

@@ -52,7 +52,7 @@ pub use adapter::totem::TotemAdapter;
 pub use adapter::zab::{ZabAdapter, draw_limits, initial_membership, zab_convergence_time_max};
 pub use adapter::{
     DurabilityClaim, EngineAdapter, EngineProgress, EngineProperties, InitialMembership,
-    PersistedNumbers, ReconfigFrequency, RunningEngine, ServiceMessageKind,
+    PersistedNumbers, RunningEngine, SeedsWithReconfig, ServiceMessageKind,
 };
 pub use campaign::{
     run_seed, run_with_adapter, run_with_adjusted_options, simulate, simulate_fn_for,

@@ -104,7 +104,7 @@ impl BenchmarkRun for WatchFanOutBenchmark {
 }
 
 /// Sessions that are opened and closed in groups. Each session has its own connection.
-struct SessionBenchmark {
+struct SessionOpenCloseBenchmark {
     harness: MemberHarness,
     connect: Vec<u8>,
     close: Vec<u8>,
@@ -117,12 +117,12 @@ fn set_up_sessions() -> Box<dyn BenchmarkRun> {
     let mut connect = Vec::new();
     requests::append_connect_frame(&mut connect);
     let close = requests::request_frames(BenchmarkRequest::Close, 1);
-    Box::new(SessionBenchmark { harness, connect, close, opened: 0, closed: 0 })
+    Box::new(SessionOpenCloseBenchmark { harness, connect, close, opened: 0, closed: 0 })
 }
 
-impl BenchmarkRun for SessionBenchmark {
+impl BenchmarkRun for SessionOpenCloseBenchmark {
     fn run(&mut self) -> usize {
-        let SessionBenchmark { harness, connect, close, opened, closed } = self;
+        let SessionOpenCloseBenchmark { harness, connect, close, opened, closed } = self;
         for _ in 0..SESSIONS / SESSIONS_PER_GROUP {
             let mut slots = [0; SESSIONS_PER_GROUP];
             for slot in &mut slots {

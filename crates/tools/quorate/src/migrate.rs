@@ -5,7 +5,7 @@ use crate::serve::{BAD_CONFIG, fail};
 use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use config::Config;
-use server::{EngineKind, MigrationError, MigrationReport, StoppedServer};
+use server::{EngineKind, LockedServerData, MigrationError, MigrationReport};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -63,7 +63,7 @@ pub(crate) fn run(arguments: &Arguments) -> ExitCode {
 }
 
 fn migrate_data(arguments: &Arguments, config: Config) -> Result<(), MigrationError> {
-    let stopped = StoppedServer::lock_directories(config)?;
+    let stopped = LockedServerData::lock_directories(config)?;
     let to = match arguments.to {
         Some(to) if !arguments.check => to,
         Some(_) | None => {

@@ -6,7 +6,7 @@ use clap::Args;
 use config::Config;
 use four_letter_words::escape_unprintable;
 use server::{
-    MemberProbeResults, MigrationError, StoppedServer, SurvivorData, SurvivorLogPosition,
+    LockedServerData, MemberProbeResults, MigrationError, SurvivorData, SurvivorLogPosition,
 };
 use std::cmp::Ordering;
 use std::io::Write;
@@ -57,7 +57,7 @@ pub(crate) fn run(arguments: &Arguments) -> ExitCode {
 }
 
 fn recover_ensemble(arguments: &Arguments, config: Config) -> Result<ExitCode, MigrationError> {
-    let stopped = StoppedServer::lock_directories(config)?;
+    let stopped = LockedServerData::lock_directories(config)?;
     let survivor = stopped.read_survivor()?;
     print_survivor(&survivor);
     // An interrupted recovery has passed these checks, and has changed the data since.

@@ -148,14 +148,14 @@ impl Transaction {
         &mut self,
         result_sender: Option<oneshot::Sender<Result<CommitCompletion, Error>>>,
     ) -> Option<CommitDriver> {
-        let TransactionInner { in_progress, lease, slots: branchs, is_shared } =
+        let TransactionInner { in_progress, lease, slots: branches, is_shared } =
             self.inner.take()?;
-        let branchs = branchs.into_iter().map(|(_, branch)| Some(branch)).collect();
+        let branches = branches.into_iter().map(|(_, branch)| Some(branch)).collect();
         let prepare_timeout = self.deadline.saturating_duration_since(Instant::now());
         Some(CommitDriver {
             in_progress,
             lease,
-            slots: branchs,
+            slots: branches,
             is_shared,
             prepare_timeout,
             result_sender,

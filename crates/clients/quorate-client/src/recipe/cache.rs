@@ -130,7 +130,7 @@ impl CacheBuilder {
         let (sender, mut state) = watch::channel(CacheState::default());
         let (batches, _) = broadcast::channel(BATCHES_MAX);
         let changes = batches.downgrade();
-        let listener = move |update| handle_update(update, &sender, &batches);
+        let listener = move |update| publish_cache_update(update, &sender, &batches);
         let handle = Arc::new(RecipeHandle::begin(self.client.handle(), recipe, listener)?);
         let is_settled = |state: &CacheState| state.number > 0 || state.end_reason.is_some();
         let ending = match state.wait_for(is_settled).await.map(|state| state.end_reason.clone()) {
@@ -152,7 +152,7 @@ impl IntoFuture for CacheBuilder {
 
 /// Handles the recipe's updates, in the session's task.
 #[allow(clippy::wildcard_enum_match_arm)] // the other updates come from other recipes
-fn handle_update(
+fn publish_cache_update(
     update: RecipeUpdate,
     state: &watch::Sender<CacheState>,
     batches: &broadcast::Sender<Arc<ChangeBatch>>,

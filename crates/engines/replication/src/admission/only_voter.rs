@@ -12,7 +12,7 @@ use trace::OperatorNotice;
 
 /// Whether a member may rely on a log in which it is the only voter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(super) enum SoleVoterCheck {
+pub(super) enum SoleVoterLogFreshness {
     /// It may, or the question does not arise.
     Confirmed,
     /// The file has gained voters, and the log has not been compared with it yet.
@@ -33,7 +33,7 @@ impl AdmissionState {
                 self.persist_register(registers::SOLE_VOTER, 1, effects);
             }
         } else if was_alone {
-            self.only_voter = SoleVoterCheck::Unchecked;
+            self.only_voter = SoleVoterLogFreshness::Unchecked;
         }
     }
 
@@ -43,16 +43,16 @@ impl AdmissionState {
         members: &Configuration,
         effects: &mut AdmissionOutputs<'_>,
     ) {
-        if self.only_voter == SoleVoterCheck::Confirmed {
+        if self.only_voter == SoleVoterLogFreshness::Confirmed {
             return;
         }
         if self.is_empty() || !members.voters().eq([self.me]) {
-            self.only_voter = SoleVoterCheck::Confirmed;
+            self.only_voter = SoleVoterLogFreshness::Confirmed;
             self.persist_register(registers::SOLE_VOTER, 0, effects);
         } else if self.initial.is_quorum(|node| node == self.me || peers.contains_key(&node)) {
-            self.only_voter = SoleVoterCheck::Confirmed;
-        } else if self.only_voter == SoleVoterCheck::Unchecked {
-            self.only_voter = SoleVoterCheck::Waiting;
+            self.only_voter = SoleVoterLogFreshness::Confirmed;
+        } else if self.only_voter == SoleVoterLogFreshness::Unchecked {
+            self.only_voter = SoleVoterLogFreshness::Waiting;
             emit_notice(OperatorNotice::VoteSuspended { reason: SOLE_VOTER_REASON }, effects.out);
         }
     }
@@ -60,7 +60,7 @@ impl AdmissionState {
     /// The members of the file, while this member waits for them. It dials them, because a new
     /// member whose log began without this one would not dial it.
     pub(crate) fn awaited_members(&self) -> Option<&Configuration> {
-        Some(&self.initial).filter(|_| self.only_voter != SoleVoterCheck::Confirmed)
+        Some(&self.initial).filter(|_| self.only_voter != SoleVoterLogFreshness::Confirmed)
     }
 
     /// Whether this member has been told that its disk is outdated, as opposed to new.

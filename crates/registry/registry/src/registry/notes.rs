@@ -30,7 +30,7 @@ impl Registry {
     /// # Errors
     /// If the note exceeds a limit, or this agent lags behind the session. In the latter case, try
     /// another agent or retry shortly.
-    pub fn write_note(
+    pub fn write_service_note(
         &mut self,
         now: Time,
         subject: &NoteSubject,
@@ -72,7 +72,14 @@ impl Registry {
             if notes.iter().any(|note| *note != Note::default()) {
                 let session = &mut CausalSession::default();
                 // An empty note that replaces all others exceeds no limit.
-                drop(self.write_note(now, &subject, Note::default(), &vector, session, out));
+                drop(self.write_service_note(
+                    now,
+                    &subject,
+                    Note::default(),
+                    &vector,
+                    session,
+                    out,
+                ));
             }
         }
     }

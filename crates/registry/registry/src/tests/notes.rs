@@ -34,8 +34,8 @@ fn write_as(
     seen: &VersionVector,
     session: &mut CausalSession,
 ) {
-    let written =
-        network.with(agent, |it, now, out| it.write_note(now, subject, note, seen, session, out));
+    let written = network
+        .with(agent, |it, now, out| it.write_service_note(now, subject, note, seen, session, out));
     written.unwrap();
 }
 
@@ -186,7 +186,8 @@ fn lagging_agent_rejects_a_session() {
     );
     assert_eq!(network.agent(1).check_caught_up(&session), Ok(()));
     let (now, seen, out) = (network.now, &VersionVector::default(), &mut Vec::new());
-    let second = network.agent(2).write_note(now, &db, text("second"), seen, &mut session, out);
+    let second =
+        network.agent(2).write_service_note(now, &db, text("second"), seen, &mut session, out);
     assert_eq!(
         second,
         Err(RegistrationError::Behind(ReplicaBehindError(web.clone()))),
@@ -255,7 +256,7 @@ fn lost_dependency_is_reported_with_the_note() {
     let mut out = Vec::new();
     let now = lost.now;
     lost.agent(0)
-        .write_note(
+        .write_service_note(
             now,
             &answer,
             text("this one"),

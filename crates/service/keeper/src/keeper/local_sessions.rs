@@ -191,12 +191,12 @@ impl KeeperState {
 /// from a replica. Without this list, the primary would assume that the unknown session is local to
 /// that replica, and accept the request. Deviation: ZooKeeper accepts such a request.
 #[derive(Debug, Default)]
-pub(super) struct RecentlyEndedSessions {
+pub(super) struct RecentlyEndedGlobalSessions {
     ids: FxHashSet<SessionId>,
     order: VecDeque<SessionId>,
 }
 
-impl RecentlyEndedSessions {
+impl RecentlyEndedGlobalSessions {
     pub(super) fn insert(&mut self, session: SessionId) {
         if self.ids.insert(session) {
             self.order.push_back(session);

@@ -319,7 +319,7 @@ impl<E: JournalEngine> MemberEngine for JournalEngineAdapter<E> {
             serving: current_status.serving,
             synchronizing: !current_status.serving && role != PeerState::Looking,
             method: None,
-            committed: self.engine.committed_at(),
+            committed: self.engine.committed_zxid(),
             learners: followers.len() + observers.len(),
             followers,
             observers,
@@ -345,7 +345,7 @@ impl<E: JournalEngine> MemberEngine for JournalEngineAdapter<E> {
     }
 
     fn committed(&self) -> Option<Zxid> {
-        Some(self.engine.committed_at())
+        Some(self.engine.committed_zxid())
     }
 
     fn learner(&self, link: LinkId) -> Option<(NodeId, Zxid)> {

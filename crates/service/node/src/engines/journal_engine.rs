@@ -62,7 +62,7 @@ pub(super) trait JournalEngine:
     fn leader(&self) -> Option<NodeId>;
 
     /// The last zxid that the member knows to be decided.
-    fn committed_at(&self) -> Zxid;
+    fn committed_zxid(&self) -> Zxid;
 
     /// The follower on this connection, and the zxid up to which the follower's log matches this
     /// leader's.
@@ -74,7 +74,7 @@ pub(super) trait JournalEngine:
     /// Whether the log has no change of members after this position, which was delivered last. Only
     /// for engines that recognize a reconfiguration in a log entry.
     fn has_delivered_members(&self, delivered: Zxid) -> bool {
-        self.committed_at() == delivered
+        self.committed_zxid() == delivered
     }
 
     /// The connected servers that wait to be added.

@@ -21,7 +21,7 @@ impl JournalEngine for Paxos {
         Some(Paxos::log_view(self, count, summarize))
     }
 
-    fn committed_at(&self) -> Zxid {
+    fn committed_zxid(&self) -> Zxid {
         self.chosen_at()
     }
 

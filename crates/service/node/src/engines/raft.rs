@@ -20,13 +20,13 @@ impl JournalEngine for Raft {
         Some(Raft::log_view(self, count, summarize))
     }
 
-    fn committed_at(&self) -> Zxid {
+    fn committed_zxid(&self) -> Zxid {
         Raft::committed_at(self)
     }
 
     /// Raft uses a configuration before it is committed.
     fn has_delivered_members(&self, delivered: Zxid) -> bool {
-        self.committed_at() == delivered && self.are_members_committed()
+        self.committed_zxid() == delivered && self.are_members_committed()
     }
 }
 

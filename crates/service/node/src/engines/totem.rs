@@ -65,7 +65,7 @@ impl JournalEngine for Replica {
         self.timed_request_proposer()
     }
 
-    fn committed_at(&self) -> Zxid {
+    fn committed_zxid(&self) -> Zxid {
         self.decided_at()
     }
 

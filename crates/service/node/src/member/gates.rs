@@ -132,7 +132,8 @@ impl<S: SharedTreeAccess> Member<S> {
                         *is_tree_committed = true;
                     }
                     QueuedEngineOutput::Configuration { version, text } => {
-                        if path.replaces_configuration(&**engine, context.tree, (version, &text)) {
+                        if path.view_replaces_tree_config(&**engine, context.tree, (version, &text))
+                        {
                             write_config_to_tree(context.tree, version, text.as_bytes(), wall);
                         }
                     }

@@ -91,7 +91,7 @@ pub(super) enum ReadStrictness {
     /// The data must hold everything that its member acknowledged, and its membership must suit
     /// every engine.
     Strict,
-    /// The data is the last remaining copy, so the requirements of `Whole` do not apply.
+    /// The data is the last remaining copy, so the requirements of `Strict` do not apply.
     BestEffort,
 }
 

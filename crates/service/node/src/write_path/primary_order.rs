@@ -65,7 +65,7 @@ impl WritePath for PrimaryWritePath {
         None
     }
 
-    fn replaces_configuration(&self, _: &dyn MemberEngine, _: &Tree, _: (Zxid, &str)) -> bool {
+    fn view_replaces_tree_config(&self, _: &dyn MemberEngine, _: &Tree, _: (Zxid, &str)) -> bool {
         true
     }
 

@@ -92,7 +92,7 @@ impl WritePath for ReplicatedRequests {
 
     /// Only a later configuration does. A change of members that follows the files keeps the
     /// version, and is later if the engine still has it.
-    fn replaces_configuration(
+    fn view_replaces_tree_config(
         &self,
         engine: &dyn MemberEngine,
         tree: &Tree,

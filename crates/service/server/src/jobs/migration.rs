@@ -61,23 +61,23 @@ impl MigrationError {
 
 /// A stopped server. It cannot be started while this value exists, because its directories are
 /// locked.
-pub struct StoppedServer {
+pub struct LockedServerData {
     migration: EngineMigration,
     engine: EngineKind,
     config: Config,
     _locks: Vec<DirLock>,
 }
 
-impl StoppedServer {
+impl LockedServerData {
     /// Locks the directories of a server.
     ///
     /// # Errors
     /// If the server is running, or is not a member of an ensemble.
-    pub fn lock_directories(mut config: Config) -> Result<StoppedServer, MigrationError> {
+    pub fn lock_directories(mut config: Config) -> Result<LockedServerData, MigrationError> {
         let locks = engine::lock_dirs(&mut config, false)?;
         let engine = config.ensemble.as_ref().map_or(EngineKind::Zab, |it| it.engine.kind);
         let migration = migration_from_config(config.clone())?;
-        Ok(StoppedServer { migration, engine, config, _locks: locks })
+        Ok(LockedServerData { migration, engine, config, _locks: locks })
     }
 
     /// Reads the data from which a new ensemble would start. Writes nothing.
@@ -111,7 +111,7 @@ impl StoppedServer {
         Ok(MemberProbeResults { membership, tests })
     }
 
-    /// Checks that this server would be the only voter after [`StoppedServer::force_new_ensemble`].
+    /// Checks that this server would be the only voter after [`LockedServerData::force_new_ensemble`].
     ///
     /// # Errors
     /// If its configuration file must be edited first.

@@ -5,7 +5,7 @@ use crate::settings::Settings;
 use std::time::{Duration, Instant};
 use storage::{DataDirs, Disk};
 
-/// Decides when to purge.
+/// Purges on a schedule, and early when space is short.
 pub(crate) struct SnapshotPurger {
     dirs: DataDirs,
     retain: usize,

@@ -231,7 +231,7 @@ where
 }
 
 fn log_recovery(tree: &Tree, restore_report: &RestoreReport, took: &RecoveryTimes) {
-    let RestoreReport { snapshot, replayed, skipped_snapshots, findings: anomalys, .. } =
+    let RestoreReport { snapshot, replayed, skipped_snapshots, findings: anomalies, .. } =
         restore_report;
     for (snapshot, error) in skipped_snapshots {
         let path = snapshot.path.display();
@@ -239,7 +239,7 @@ fn log_recovery(tree: &Tree, restore_report: &RestoreReport, took: &RecoveryTime
             %path, %error, "a snapshot is damaged; recovered from an older one and the log"
         );
     }
-    for anomaly in anomalys {
+    for anomaly in anomalies {
         match anomaly {
             LogAnomaly::TornTail { path, offset, .. } => tracing::warn!(
                 path = %path.display(), offset,

@@ -280,8 +280,11 @@ fn invalid_file_headers_are_classified() {
     for bytes in [&b""[..], b"ZKLG", &[0; 600]] {
         // If the headerless file is the last one, it never had records. If other files follow it,
         // records were lost.
-        let (read, anomalys) = check("log.7", bytes).unwrap();
-        assert_eq!((read, anomalys), (vec![5, 6], vec![LogAnomaly::Unbegun(path_in_dir("log.7"))]));
+        let (read, anomalies) = check("log.7", bytes).unwrap();
+        assert_eq!(
+            (read, anomalies),
+            (vec![5, 6], vec![LogAnomaly::Unbegun(path_in_dir("log.7"))])
+        );
         assert!(matches!(check("log.4", bytes), Err(Error::Corrupt { offset: 0, .. })));
     }
     let bad_magic = check("log.7", b"ZKSN\0\0\0\x02\0\0\0\0\0\0\0\0");

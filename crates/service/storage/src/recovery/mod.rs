@@ -166,18 +166,18 @@ impl<D: Disk> Recovery<D> {
         if reader.next_record()?.is_some() {
             return Ok(true);
         }
-        let anomalys = reader.findings();
-        if anomalys.iter().any(|anomaly| !matches!(anomaly, LogAnomaly::Unbegun(_))) {
+        let anomalies = reader.findings();
+        if anomalies.iter().any(|anomaly| !matches!(anomaly, LogAnomaly::Unbegun(_))) {
             return Ok(true);
         }
-        repair_log_files(&self.disk, logs, anomalys)?;
+        repair_log_files(&self.disk, logs, anomalies)?;
         Ok(false)
     }
 }
 
 /// Repairs the log files after the log has been read to its end.
-fn repair_log_files<D: Disk>(disk: &D, logs: &Path, anomalys: &[LogAnomaly]) -> Result<(), Error> {
-    for anomaly in anomalys {
+fn repair_log_files<D: Disk>(disk: &D, logs: &Path, anomalies: &[LogAnomaly]) -> Result<(), Error> {
+    for anomaly in anomalies {
         match anomaly {
             LogAnomaly::TornTail { path, offset, .. } => {
                 crate::log::truncate_file(disk, path, *offset)?

@@ -307,11 +307,11 @@ impl<D: Disk> Recovery<D> {
             last = last.max(record.zxid());
             replayed += 1;
         }
-        let anomalys = reader.findings().to_vec();
+        let anomalies = reader.findings().to_vec();
         let (begun, empty): (Vec<_>, Vec<_>) =
             reader.scanned_files().iter().cloned().partition(|file| !file.is_empty());
         sync_recovered_files(&self.disk, &logs, &begun)?;
-        repair_log_files(&self.disk, &logs, &anomalys)?;
+        repair_log_files(&self.disk, &logs, &anomalies)?;
         // Remove empty files. An empty file is named after the zxid of a record that was never
         // written, and the next record may have a lower zxid than that.
         for file in empty.iter().rev() {
@@ -322,7 +322,7 @@ impl<D: Disk> Recovery<D> {
             snapshot: start,
             last,
             replayed,
-            findings: anomalys,
+            findings: anomalies,
             ..RestoreReport::without_data(DataDirState::Restored)
         })
     }

@@ -20,7 +20,7 @@ use swim::{Config, Input};
 type AgentCluster = GossipCluster<AgentProcess>;
 type InvariantResult = Result<(), Violation>;
 
-pub(super) struct TwoDatacenterAclRun {
+pub(super) struct CrossDatacenterDenyRun {
     rng: Rng,
     pub(super) east: AgentCluster,
     west: AgentCluster,
@@ -28,8 +28,8 @@ pub(super) struct TwoDatacenterAclRun {
     pub(super) inherited_deny_count: u64,
 }
 
-impl TwoDatacenterAclRun {
-    pub(super) fn new(seed: u64, trace: Trace) -> TwoDatacenterAclRun {
+impl CrossDatacenterDenyRun {
+    pub(super) fn new(seed: u64, trace: Trace) -> CrossDatacenterDenyRun {
         let mut rng = Rng::new(seed);
         let mut cluster = |name, hosts| {
             GossipCluster::new(
@@ -46,13 +46,13 @@ impl TwoDatacenterAclRun {
         }
         west.hosts[0].stored.acl = build_acl(false, ROOT_TOKEN);
         AgentProcess::start(&mut west, 0);
-        TwoDatacenterAclRun { rng, east, west, inherited_deny_count: 0 }
+        CrossDatacenterDenyRun { rng, east, west, inherited_deny_count: 0 }
     }
 
     pub(super) fn run(&mut self) -> InvariantResult {
         for _ in 0..40 {
             self.inject_random_fault()?;
-            self.run_one_second(TwoDatacenterAclRun::check_secret_is_hidden)?;
+            self.run_one_second(CrossDatacenterDenyRun::check_secret_is_hidden)?;
         }
         self.east.net = PacketNet::default();
         self.run_until("access.default", |it| {
@@ -97,7 +97,7 @@ impl TwoDatacenterAclRun {
     /// Starts some of the agents that are down, and lets a second pass with a few checks.
     fn run_one_second(
         &mut self,
-        check: fn(&mut TwoDatacenterAclRun) -> InvariantResult,
+        check: fn(&mut CrossDatacenterDenyRun) -> InvariantResult,
     ) -> InvariantResult {
         for at in 0..HOST_COUNT {
             if self.east.hosts[at].swim.is_none() && self.rng.one_in(3) {
@@ -154,7 +154,7 @@ impl TwoDatacenterAclRun {
     fn run_until(
         &mut self,
         rule: &'static str,
-        holds: impl Fn(&TwoDatacenterAclRun) -> bool,
+        holds: impl Fn(&CrossDatacenterDenyRun) -> bool,
     ) -> InvariantResult {
         for _ in 0..120 {
             if holds(self) {

@@ -303,7 +303,7 @@ pub fn write_service_note(
     with_agent(cluster, at, |agent, now, out| {
         agent.core.with_registry(now, out, |registry, out| {
             let (seen, mut session) = (registry.notes(&subject).context, Default::default());
-            registry.write_note(now, &subject, note, &seen, &mut session, out).ok()
+            registry.write_service_note(now, &subject, note, &seen, &mut session, out).ok()
         })
     })?
 }

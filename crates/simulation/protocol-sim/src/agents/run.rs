@@ -1,7 +1,7 @@
 //! One seeded run. Faults are injected, and the agents must converge. Then an agent starts under a
 //! duplicate name, and a failed agent is pruned.
 
-use super::acl_run::TwoDatacenterAclRun;
+use super::acl_run::CrossDatacenterDenyRun;
 use super::clients::{RegistryWorkload, query_registry};
 use super::process::{AgentProcess, send_http_request};
 use super::sessions::SessionStoreModel;
@@ -84,16 +84,16 @@ pub fn simulate(mut input: sim_kit::RunContext) -> SeedReport {
     let AgentSimulation { mut rng, cluster, clients: workload, ensemble: model, coverage, .. } =
         simulation;
     let (seed, mut trace) = (rng.next_u64(), cluster.trace);
-    let mut datacenters = TwoDatacenterAclRun::new(seed, sim_kit::Trace::default());
+    let mut datacenters = CrossDatacenterDenyRun::new(seed, sim_kit::Trace::default());
     let violation = violation.or_else(|| {
         datacenters.run().err()?;
         // These agents have a clock of their own, so a trace shows them only if they fail.
-        let mut traced = TwoDatacenterAclRun::new(seed, std::mem::take(&mut trace));
+        let mut traced = CrossDatacenterDenyRun::new(seed, std::mem::take(&mut trace));
         let violation = traced.run().err();
         trace = traced.east.trace;
         violation
     });
-    let TwoDatacenterAclRun { east, inherited_deny_count, .. } = datacenters;
+    let CrossDatacenterDenyRun { east, inherited_deny_count, .. } = datacenters;
     let (guarded, external) = (workload.guard_active_count, workload.external_service_count());
     let (sessions, ended) = (model.created, model.ended);
     input.trace = trace;

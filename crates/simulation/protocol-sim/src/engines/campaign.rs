@@ -1,7 +1,7 @@
 //! Draws the parameters of a seed, and runs it.
 
 use crate::engines::adapter::{
-    AnyEngineAdapter, EngineAdapter, EngineProperties, InitialMembership, ReconfigFrequency,
+    AnyEngineAdapter, EngineAdapter, EngineProperties, InitialMembership, SeedsWithReconfig,
 };
 use crate::engines::events::EngineSimulation;
 use crate::engines::options::{
@@ -83,12 +83,12 @@ fn draw_type_erased_run(
     let mut membership = draw_initial_membership(
         &mut rng,
         properties.voters_min,
-        properties.reconfig_frequency == ReconfigFrequency::Always,
+        properties.reconfig_frequency == SeedsWithReconfig::Always,
     );
     if properties.supports_groups && rng.one_in(4) {
         membership.groups = draw_groups(&membership, &mut rng);
     }
-    if properties.reconfig_frequency == ReconfigFrequency::Half && membership.groups.is_empty() {
+    if properties.reconfig_frequency == SeedsWithReconfig::Half && membership.groups.is_empty() {
         // This draw uses its own generator, so that it does not affect the runs of seeds without
         // membership changes.
         let mut rng = Rng::new(!seed);

@@ -126,9 +126,9 @@ pub(crate) fn open_logs(path: &Path) -> Result<(InspectionDisk, LogReader<Inspec
 }
 
 /// Reports findings on stderr. The verdict is bad if any of them counts as damage.
-pub(crate) fn report_findings(disk: &InspectionDisk, anomalys: &[LogAnomaly]) -> InspectionResult {
-    anomalys.iter().for_each(|anomaly| eprintln!("{}", describe_finding(disk, anomaly)));
-    if anomalys.iter().any(is_damage) { InspectionResult::Bad } else { InspectionResult::Good }
+pub(crate) fn report_findings(disk: &InspectionDisk, anomalies: &[LogAnomaly]) -> InspectionResult {
+    anomalies.iter().for_each(|anomaly| eprintln!("{}", describe_finding(disk, anomaly)));
+    if anomalies.iter().any(is_damage) { InspectionResult::Bad } else { InspectionResult::Good }
 }
 
 fn describe_file_header(path: &Path) -> Result<String> {

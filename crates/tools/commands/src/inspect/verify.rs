@@ -194,8 +194,8 @@ impl Verifier<'_> {
                 Err(error) => break Some(error),
             }
         };
-        let anomalys = reader.findings().to_vec();
-        let mut damaged: Vec<&Path> = anomalys.iter().filter_map(damaged_file).collect();
+        let anomalies = reader.findings().to_vec();
+        let mut damaged: Vec<&Path> = anomalies.iter().filter_map(damaged_file).collect();
         if let Some(Error::Corrupt { path, .. }) = &failure {
             damaged.push(path);
         }
@@ -213,7 +213,7 @@ impl Verifier<'_> {
                 None => writeln!(self.out, "{verdict} {name}: no transactions")?,
             }
         }
-        self.report_findings(&anomalys)?;
+        self.report_findings(&anomalies)?;
         match failure {
             Some(error) => self.report_problem(&log::error_text(&self.disk, &error)),
             None => Ok(()),
@@ -263,8 +263,8 @@ impl Verifier<'_> {
         Ok(writeln!(self.out, "ok   replay: {nodes} nodes, last zxid {last}")?)
     }
 
-    fn report_findings(&mut self, anomalys: &[LogAnomaly]) -> Result<()> {
-        for anomaly in anomalys {
+    fn report_findings(&mut self, anomalies: &[LogAnomaly]) -> Result<()> {
+        for anomaly in anomalies {
             let text = log::describe_finding(&self.disk, anomaly);
             if log::is_damage(anomaly) {
                 self.report_problem(&text)?;

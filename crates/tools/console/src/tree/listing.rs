@@ -69,7 +69,7 @@ impl ChildrenPager {
                 result => {
                     let names = result.map_err(failure_at_path(&self.parent))?;
                     self.is_done = names.len() < BATCH_SIZE;
-                    self.recent = last_few_names(&names).to_vec();
+                    self.recent = resume_cursor_names(&names).to_vec();
                     return Ok(names);
                 }
             }
@@ -79,7 +79,7 @@ impl ChildrenPager {
     }
 }
 
-fn last_few_names(names: &[String]) -> &[String] {
+fn resume_cursor_names(names: &[String]) -> &[String] {
     &names[names.len().saturating_sub(RECENT_NAMES_MAX)..]
 }
 
@@ -115,7 +115,7 @@ pub(crate) async fn list_children_page(
         } else if pager.is_sorted {
             break Some(names[end - 1].clone());
         } else if shown.len() == PAGE_SIZE || began.elapsed() > FILTER_TIME_MAX {
-            break Some(format!("/{}", last_few_names(&names[..end]).join("/")));
+            break Some(format!("/{}", resume_cursor_names(&names[..end]).join("/")));
         }
     };
     let is_sorted = pager.is_sorted || total == 0;

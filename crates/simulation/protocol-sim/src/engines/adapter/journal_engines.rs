@@ -1,6 +1,6 @@
 //! Code shared by the subjects of Raft, Paxos and Totem, the engines that have their own log.
 
-use crate::engines::adapter::{EngineProperties, InitialMembership, ReconfigFrequency};
+use crate::engines::adapter::{EngineProperties, InitialMembership, SeedsWithReconfig};
 use crate::engines::disk::RecoveredState;
 use crate::engines::membership_change::Members;
 use crate::engines::payload;
@@ -159,7 +159,7 @@ pub(super) fn raft_paxos_properties() -> EngineProperties {
         // An entry that was never decided can be replaced by another one with the same zxid.
         unique_zxids: false,
         readmits: true,
-        reconfig_frequency: ReconfigFrequency::Always,
+        reconfig_frequency: SeedsWithReconfig::Always,
         refuses_changes: true,
         reads_at_replicas: true,
         ..EngineProperties::default()

@@ -2,7 +2,7 @@
 
 use crate::engines::adapter::{
     DurabilityClaim, EngineAdapter, EngineProgress, EngineProperties, InitialMembership,
-    PersistedNumbers, ReconfigFrequency, RunningEngine, ServiceMessageKind,
+    PersistedNumbers, RunningEngine, SeedsWithReconfig, ServiceMessageKind,
 };
 use crate::engines::disk::RecoveredState;
 use crate::engines::membership_change::Members;
@@ -45,7 +45,7 @@ impl EngineAdapter for ZabAdapter {
             voters_min: 2,
             supports_groups: true,
             lost_voters: true,
-            reconfig_frequency: ReconfigFrequency::Half,
+            reconfig_frequency: SeedsWithReconfig::Half,
             ..EngineProperties::default()
         }
     }

@@ -25,8 +25,8 @@ pub(super) fn describe(znodes: &[ZnodeView]) -> Vec<RecordedZnode> {
             ("kind", describe_lifetime(znode.lifetime)),
             ("data", znode.data.clone()),
             ("version", znode.stat.version.to_string()),
-            ("owner", client_names(znode.owner.as_slice())),
-            ("watched by", client_names(&znode.watchers)),
+            ("owner", join_client_names(znode.owner.as_slice())),
+            ("watched by", join_client_names(&znode.watchers)),
             ("lock", queue),
             ("ACL", comma_separated(znode.acl.iter().map(describe_acl))),
         ];
@@ -46,7 +46,7 @@ fn describe_lifetime(lifetime: ZnodeLifetime) -> String {
     }
 }
 
-fn client_names(clients: &[usize]) -> String {
+fn join_client_names(clients: &[usize]) -> String {
     clients.iter().map(|client| CLIENT_NAMES[*client]).collect::<Vec<_>>().join(", ")
 }
 
