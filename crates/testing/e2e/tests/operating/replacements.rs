@@ -17,6 +17,14 @@ const TIME_MAX: Duration = Duration::from_secs(60);
 /// first three are killed. If the reconfiguration still needed them, the ensemble would never
 /// accept a write again.
 fn old_voters_can_stop_after_reconfig(kind: &ServerKind) -> Result<()> {
+    // Rarely, the new leader's first message reaches the client's server before the old leader's
+    // last one. The client then gets no response, and the run shows nothing.
+    ensure!(replace_voters(kind)? || replace_voters(kind)?, "`reconfig` got no response twice");
+    Ok(())
+}
+
+/// Returns whether the client got a response to `reconfig`.
+fn replace_voters(kind: &ServerKind) -> Result<bool> {
     let mut config = faults::long_timeout_config(kind);
     config.lines.extend(["reconfigEnabled=true", "skipACL=yes"].map(str::to_owned));
     let roles = [Participant, Participant, Participant, Observer, Observer, Observer];
@@ -33,13 +41,16 @@ fn old_voters_can_stop_after_reconfig(kind: &ServerKind) -> Result<()> {
             .collect();
         ensure!(members.len() == 3, "{before:?}");
         let change = Reconfig { members: Some(members.join(",")), ..Reconfig::default() };
-        let (after, _) = client.reconfig(change).await?;
+        let (after, _) = match client.reconfig(change).await {
+            Err(Error::OutcomeUnknown) => return Ok(false),
+            response => response?,
+        };
         (0..3).try_for_each(|old| ensemble.kill(old))?;
         ensure!(!std::str::from_utf8(&after)?.contains("observer"), "{after:?}");
         // The first attempt may have succeeded, with its response lost when the leader was killed.
         while !matches!(client.create("/after", "").await, Ok(_) | Err(Error::NodeExists)) {}
         client.close().await;
-        Ok(())
+        Ok(true)
     };
     tokio::runtime::Runtime::new()?.block_on(async { tokio::time::timeout(TIME_MAX, run).await? })
 }
