@@ -5,7 +5,7 @@ use crate::client::{ConnectionPhase, SimClient};
 use crate::events::{Event, StepResult, World};
 use crate::server::LiveServerState;
 use base::Time;
-use sim_kit::checker::{ConnectionEnding, Violation};
+use sim_kit::checker::{ConnectionEnding, Op, Violation};
 use sim_kit::clock::NORMAL_RATE;
 use sim_kit::partition::ordered_pairs;
 use std::time::Duration;
@@ -53,6 +53,11 @@ impl World {
         let Some(ensemble) = self.options.ensemble.as_ref().filter(|e| e.heals_only_quorum) else {
             return core;
         };
+        // A request in flight may yet be logged, and then needs a quorum of its new members.
+        let mut in_flight = self.clients.iter().flat_map(|client| &client.outstanding);
+        if in_flight.any(|(_, op)| matches!(op, Op::Reconfig(_))) {
+            return core;
+        }
         let voters = ensemble.setup.voters.len();
         let size = self.rng.between(voters as u64 / 2 + 1, voters as u64) as usize;
         let (configurations, whole) =

@@ -233,3 +233,11 @@ fn totem_ensembles_converge_and_cover_rare_cases() {
         assert!(count >= least, "{count} of {least}: {coverage}");
     }
 }
+
+/// The request reaches the leader only after the faults have ended.
+#[test]
+fn a_reconfiguration_in_flight_gets_its_quorum() {
+    let seed = 66_000_436;
+    let report = run(seed, ensemble_options_for(EngineKind::Raft, seed));
+    assert_eq!(report.violation, None, "{report}");
+}
