@@ -12,7 +12,7 @@ use anyhow::{Result, anyhow, bail, ensure};
 use base::{WallTime, Zxid};
 use jute::{Decode, Reader};
 use node::EngineKind;
-use node::migration::{EngineDirs, PointInTimeReader};
+use node::migration::{EngineDirs, MigrateError, PointInTimeReader};
 use node::{RecentEntryLimits, RecoverError};
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -77,8 +77,21 @@ fn state_from_journal(
     };
     // Retry: a running server appends to the journal and purges files, which can look like
     // corruption.
-    let tree = (1..JOURNAL_READS_MAX).find_map(|_| read().ok()).map_or_else(read, Ok)?;
+    let tree = (1..JOURNAL_READS_MAX).find_map(|_| read().ok()).map_or_else(read, Ok);
     let logs = reader.dirs.logs();
+    // This error's advice is for a member that cannot start, but this member may be sound.
+    let tree = match tree {
+        Err(MigrateError::Recover(RecoverError::SnapshotLost { at, .. })) => {
+            let (logs, snapshots) = (logs.display(), reader.dirs.snapshots());
+            let snapshots = snapshots.display();
+            ensure!(
+                point.is_some(),
+                "{logs}: the journal needs a snapshot at {at}, which {snapshots} lacks"
+            );
+            None
+        }
+        tree => tree?,
+    };
     let tree = tree.ok_or_else(|| {
         anyhow!("{}: the snapshots and the journal do not cover that point in time", logs.display())
     })?;

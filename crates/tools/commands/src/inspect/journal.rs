@@ -5,13 +5,14 @@
 //! as good, a member can start from that journal. In a journal, `inspect repair` only truncates a
 //! torn tail, as a member also does at startup. It backs up the file first.
 
+use crate::backup::directory::active_engine_dirs;
 use crate::inspect::InspectionResult;
 use crate::inspect::backup::back_up;
 use crate::inspect::disk::InspectionDisk;
 use crate::inspect::repair::report_nothing_to_repair;
 use crate::inspect::slots::{SlotJournalDecoder, describe_log_base};
 use crate::inspect::txn_text::DetailLevel;
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use clap::Args;
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -25,7 +26,7 @@ use storage::{Disk, DiskFile};
 /// Print, check or summarize the records of a journal.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// The directory that contains the journal's segments
+    /// The data directory, or the directory that contains the journal's segments
     #[arg(value_name = "DIR")]
     path: PathBuf,
     /// Print no records; only check whether a member could start from the journal
@@ -42,6 +43,10 @@ pub(crate) struct Arguments {
 
 pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<InspectionResult> {
     let Arguments { path, check, verbose, summary } = arguments;
+    ensure!(path.exists(), "{}: no such directory", path.display());
+    // If the path is not a usable data directory, it may still hold segments.
+    let active = active_engine_dirs(path, None).ok().flatten();
+    let path = &active.map_or_else(|| path.clone(), |(_, dirs)| dirs.logs());
     let detail = if *verbose { DetailLevel::Full } else { DetailLevel::Short };
     let (mut sums, mut slots) = (BTreeMap::new(), SlotJournalDecoder::default());
     let mut written = Ok(());
@@ -69,7 +74,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Inspecti
         }
     };
     let Some(last) = scan.segments.last() else {
-        bail!("{}: not a journal segment", path.display());
+        bail!("{}: contains no journal segments", path.display());
     };
     if *summary {
         print_summary(&scan, &sums, &slots, out)?;
