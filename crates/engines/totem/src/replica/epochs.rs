@@ -253,9 +253,13 @@ impl Replica {
         let can_begin =
             best.configuration.is_quorum(|node| counts(node) && shares.contains_key(&node));
         if !shares.contains_key(&me) {
-            if reports.get(&me).is_some_and(|report| report.fetches)
-                && self.incoming_snapshot.is_none()
-            {
+            let fetches = reports.get(&me).is_some_and(|report| report.fetches);
+            if !fetches && best.last_index() < self.log.committed() {
+                // This stops the member. It would otherwise refuse one snapshot after another, and
+                // interrupt the others' epoch each time.
+                return self.truncate_to(now, best.last_index(), out);
+            }
+            if fetches && self.incoming_snapshot.is_none() {
                 // This member's snapshot finished installing while the members were reporting.
                 // Request a new round of reports, because nothing else would trigger another
                 // attempt.
@@ -286,7 +290,7 @@ impl Replica {
         self.persist_epoch_if_complete(now, out);
     }
 
-    /// Truncates the entries beyond the common history, which were never committed.
+    /// Truncates the entries beyond the common history. Stops the member if one is committed.
     fn truncate_to(&mut self, now: Time, share: u64, out: &mut Vec<Output>) {
         if self.log.last_index() <= share {
             return;

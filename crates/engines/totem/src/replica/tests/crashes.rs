@@ -101,6 +101,25 @@ fn one_snapshot_suffices_despite_concurrent_writes() {
     sim_kit::cluster::scenarios::catches_up_with_one_snapshot(cluster);
 }
 
+/// Members 1 and 2 are restored from copies. Member 3 no longer has an entry in common with them.
+#[test]
+fn a_member_far_ahead_of_restored_members_stops() {
+    let mut cluster = Cluster::with_voters_tuned(3, |setup| setup.limits.recent_entries = 1);
+    decide(&mut cluster, 1, "a");
+    let copies = [1, 2].map(|id| (id, cluster.disks[&id].clone()));
+    ["b", "c", "d", "e"].into_iter().for_each(|text| decide(&mut cluster, 1, text));
+    cluster.isolate(3);
+    (1..=2).for_each(|id| cluster.crash(id));
+    cluster.disks.extend(copies);
+    (1..=2).for_each(|id| cluster.start(id));
+    cluster.advance_time(ms(5000));
+    cluster.foreign.insert(3);
+    cluster.heal();
+    cluster.run_until("member 3 stops", |cluster| {
+        cluster.members[&3].fatal.as_ref().is_some_and(|reason| reason.contains("has diverged"))
+    });
+}
+
 /// A member that loses its disk also loses its ring numbers.
 #[test]
 fn voter_with_lost_disk_catches_up_but_does_not_complete_a_quorum() {

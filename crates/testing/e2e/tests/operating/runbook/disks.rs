@@ -27,6 +27,8 @@ on_each_engine!(
     a_survivor_starts_a_new_ensemble,
 );
 
+/// With their sessions, these are more entries than `commitLogCount=500` keeps in memory.
+const WRITES_BEYOND_THE_LOG: usize = 250;
 const NO_QUORUM: &str = "see \"Recover from a lost quorum\" in docs/operating/ensembles.md";
 
 fn emptied_members_get_their_votes_back(kind: &ServerKind) -> Result<()> {
@@ -265,9 +267,12 @@ fn a_disk_from_before_the_growth_does_not_lead_alone(kind: &ServerKind) -> Resul
 
 /// Members 2 and 3 are restored from copies of their disks. Each copy was taken after the member's
 /// latest start, so no peer can detect the restore. Member 1 is paused, and has a write that
-/// the other two have lost.
-fn with_forgotten_write(kind: &ServerKind) -> Result<Ensemble> {
-    let (mut ensemble, copies) = (three(kind)?, tempfile::tempdir()?);
+/// the other two have lost, followed by `more` writes.
+fn with_forgotten_write(kind: &ServerKind, more: usize) -> Result<Ensemble> {
+    let (mut ensemble, copies) = (prepared(kind, 3)?, tempfile::tempdir()?);
+    (0..3).for_each(|n| ensemble.add_config_line(n, "commitLogCount=500"));
+    ensemble.start_all()?;
+    write(&ensemble, 0, "/a")?;
     let copy = |n: usize| copies.path().join(n.to_string());
     for n in [1, 2] {
         ensemble.pause(n)?;
@@ -275,6 +280,7 @@ fn with_forgotten_write(kind: &ServerKind) -> Result<Ensemble> {
         ensemble.resume(n)?;
     }
     write(&ensemble, 0, "/forgotten")?;
+    (0..more).try_for_each(|n| write(&ensemble, 0, &format!("/forgotten/{n}")))?;
     ensemble.pause(0)?;
     for n in [1, 2] {
         ensemble.kill(n)?;
@@ -287,7 +293,7 @@ fn with_forgotten_write(kind: &ServerKind) -> Result<Ensemble> {
 }
 
 fn a_restarted_member_keeps_the_writes_that_its_leader_lacks(kind: &ServerKind) -> Result<()> {
-    let mut ensemble = with_forgotten_write(kind)?;
+    let mut ensemble = with_forgotten_write(kind, 0)?;
     ensemble.kill(0)?;
     ensemble.start(0)?;
     wait_until("it says that it drops the write, or stops", || {
@@ -313,20 +319,23 @@ fn a_restarted_member_keeps_the_writes_that_its_leader_lacks(kind: &ServerKind) 
 
 /// The restored members have moved on so far that no entries are left to compare.
 fn a_member_keeps_the_writes_that_a_state_transfer_replaces(kind: &ServerKind) -> Result<()> {
-    let mut ensemble = with_forgotten_write(kind)?;
+    let mut ensemble = with_forgotten_write(kind, 0)?;
     ensemble.kill(0)?;
-    for n in [1, 2] {
-        ensemble.add_config_line(n, "commitLogCount=500");
-        ensemble.restart(n)?;
-    }
-    (0..250).try_for_each(|n| write(&ensemble, 1, &format!("/b/{n}")))?;
+    (0..WRITES_BEYOND_THE_LOG).try_for_each(|n| write(&ensemble, 1, &format!("/b/{n}")))?;
     ensemble.start_all()?;
     ensemble.wait_for_log(0, "a copy is kept until the next transfer")?;
     ensure!(!ensemble.znode_paths(0)?.iter().any(|path| path == "/forgotten"));
     let copy = ensemble.data_directory(0).join("quorate.replaced");
-    let backup = quorate_command("backup")?.arg("--from-data").arg(copy).arg("-").output()?;
+    let backup = quorate_command("backup")?.arg("--from-data").arg(&copy).arg("-").output()?;
     let has_write = String::from_utf8_lossy(&backup.stdout).contains("/forgotten");
     ensure!(has_write, "{}", String::from_utf8_lossy(&backup.stderr));
+    let journal = quorate_command("inspect")?.arg("journal").arg(copy).output()?;
+    ensure!(String::from_utf8(journal.stdout)?.contains("1 segments"));
+    // The gap in the member's own history is no damage.
+    let mut earlier = quorate_command("backup")?;
+    earlier.args(["--at", "0x2", "-", "--from-data"]).arg(ensemble.data_directory(0));
+    let error = String::from_utf8(earlier.output()?.stderr)?;
+    ensure!(error.contains("do not cover that point"), "{error}");
     Ok(())
 }
 
@@ -355,7 +364,11 @@ fn copies_of_all_members_are_restored_with_recover(kind: &ServerKind) -> Result<
 }
 
 fn a_member_with_another_history_stops_and_keeps_its_files(kind: &ServerKind) -> Result<()> {
-    let mut ensemble = with_forgotten_write(kind)?;
+    check_first_member_stops(kind, with_forgotten_write(kind, 0)?)?;
+    check_first_member_stops(kind, with_forgotten_write(kind, WRITES_BEYOND_THE_LOG)?)
+}
+
+fn check_first_member_stops(kind: &ServerKind, mut ensemble: Ensemble) -> Result<()> {
     ensemble.resume(0)?;
     ensemble.wait_for_log(0, "A member has diverged")?;
     ensure!(ensemble.znode_paths(0).is_err(), "it still serves");
