@@ -101,3 +101,10 @@ fn increments_count_once() {
 fn a_value_is_decided_once() {
     assert!(seeds(40, EngineKind::Zab, "decisions").marks["second"] > 2000);
 }
+
+/// The last member of one round leaves after the next round has begun.
+#[test]
+fn a_late_member_does_not_close_the_next_round_of_a_barrier() {
+    let options = |seed| recipe_options(seed, EngineKind::Paxos, None);
+    assert_marks(&campaign(66_001_688..66_001_689, 0, options), &[("held", 5)]);
+}

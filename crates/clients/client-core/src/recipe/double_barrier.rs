@@ -9,7 +9,7 @@
 //! libraries have:
 //! - A stale `ready`, left by members that died, does not open the barrier: `ready` counts only for
 //!   members whose znodes are older than `ready`. The last member deletes `ready` together with its
-//!   own znode.
+//!   own znode, unless a later round has replaced `ready`.
 //! - A leaving member waits only for the members that entered with it, not for members that have
 //!   already re-entered. Otherwise the leaving and the re-entered member would wait for each other.
 
@@ -39,6 +39,9 @@ pub struct DoubleBarrier {
     /// A random number that is unique to this member.
     pub random: u128,
 }
+
+/// How many versions `ready` cycles through. Each step of a version is an operation in a multi.
+const READY_VERSIONS: i32 = 16;
 
 const OWN_ZNODE_WATCH: u32 = 0;
 const READY_WATCH: u32 = 1;
@@ -90,7 +93,7 @@ impl DoubleBarrier {
                 return Ok((names, ready.czxid));
             }
             if names.len() >= self.size as usize {
-                self.create_ready_znode(context, ready.is_some(), &names)
+                self.create_ready_znode(context, ready.map(|stat| stat.version), &names)
                     .await
                     .or_else(to_failure_update)?;
                 continue;
@@ -103,12 +106,13 @@ impl DoubleBarrier {
 
     /// Creates `ready`, provided that the znodes of `members` still exist. Without that check,
     /// members that have withdrawn could count towards the barrier's size. If a stale `ready`
-    /// exists (`is_old`), it is deleted and created again, because a waiting member ignores a
-    /// `ready` that is older than the member's own znode.
+    /// exists, it is deleted and created again, because a waiting member ignores a `ready` that is
+    /// older than the member's own znode. The new `ready` gets another version, so that a delete
+    /// that is in flight for the stale one fails.
     async fn create_ready_znode(
         &self,
         context: &RecipeContext,
-        is_old: bool,
+        stale_version: Option<i32>,
         members: &[String],
     ) -> Result<(), Error> {
         let check = |name: &String| MultiWriteOp::Check {
@@ -116,13 +120,20 @@ impl DoubleBarrier {
             version: ANY_VERSION,
         };
         let path = self.child_path("ready");
-        let delete = MultiWriteOp::Delete { path: path.clone(), version: ANY_VERSION };
+        let delete =
+            stale_version.map(|version| MultiWriteOp::Delete { path: path.clone(), version });
+        let data = Some(Bytes::new());
+        let increment = MultiWriteOp::SetData { path: path.clone(), data, version: ANY_VERSION };
+        let version = stale_version.map_or(0, |stale| stale.wrapping_add(1) % READY_VERSIONS);
+        let increments = (0..version).map(|_| increment.clone());
         let create = MultiWriteOp::create(path, &Bytes::new(), &self.acl, ZnodeMode::Persistent);
         let checks = members.iter().take(self.size as usize).map(check);
-        let ops = checks.chain(is_old.then_some(delete)).chain([create]).collect();
+        let ops = checks.chain(delete).chain([create]).chain(increments).collect();
         let is_passing = |code| {
             // A member has left, or another member created `ready` first.
-            [ErrorCode::NoNode, ErrorCode::NodeExists].map(ErrorCode::number).contains(&code)
+            [ErrorCode::NoNode, ErrorCode::NodeExists, ErrorCode::BadVersion]
+                .map(ErrorCode::number)
+                .contains(&code)
         };
         match context.send_request(Request::Multi(ops)).await {
             Ok(_) | Err(Error::Unknown) => Ok(()),
@@ -147,7 +158,11 @@ impl DoubleBarrier {
             let is_there = inside.contains(&own);
             let others = || inside.iter().filter(|name| **name != own);
             let Some(lowest) = others().next() else {
-                return if is_there { self.leave_as_last_member(context).await } else { Ok(()) };
+                return if is_there {
+                    self.leave_as_last_member(context, opened).await
+                } else {
+                    Ok(())
+                };
             };
             let awaited = if is_there && own < *lowest { others().next_back() } else { None };
             if is_there && awaited.is_none() {
@@ -163,14 +178,26 @@ impl DoubleBarrier {
         }
     }
 
-    /// The last member deletes its znode and `ready`.
-    async fn leave_as_last_member(&self, context: &RecipeContext) -> Result<(), Error> {
+    /// The last member deletes its znode and `ready`. The `ready` of a later round stays while that
+    /// round has members, because some of them may not have seen it yet.
+    async fn leave_as_last_member(
+        &self,
+        context: &RecipeContext,
+        opened: i64,
+    ) -> Result<(), Error> {
         let own = self.child_path(&self.znode_name());
-        let delete = |path: String| MultiWriteOp::Delete { path, version: ANY_VERSION };
-        let ops = vec![delete(self.child_path("ready")), delete(own.clone())];
-        while context.send_request(Request::Multi(ops.clone())).await == Err(Error::Unknown) {}
-        // If either znode was missing, the multi deleted nothing, so delete this member's znode
-        // separately.
+        let ready = context.exists(READY_WATCH, self.child_path("ready"));
+        let names = context.list_children(&self.path);
+        let (ready, names) = (ready.await?, names.await?.unwrap_or_default());
+        let is_alone = names.iter().filter(|name| is_member(name)).count() <= 1;
+        if let Some(ready) = ready.filter(|ready| ready.czxid == opened || is_alone) {
+            let ops = vec![
+                MultiWriteOp::Delete { path: self.child_path("ready"), version: ready.version },
+                MultiWriteOp::Delete { path: own.clone(), version: ANY_VERSION },
+            ];
+            while context.send_request(Request::Multi(ops.clone())).await == Err(Error::Unknown) {}
+        }
+        // A multi that was refused has deleted nothing.
         context.delete(&[own]).await
     }
 
@@ -225,6 +252,15 @@ mod tests {
             if let RecipeUpdate::HeldAll { .. } = update {
                 let mut since = harness.trees_since_start(at).map(|tree| children(tree, "/a/b"));
                 assert!(since.any(are_enough), "client {at} is early");
+            }
+        }
+
+        /// `ready` stays until all members for which it was created have left.
+        fn check(harness: &Harness<DoubleBarrierScenario>) {
+            let (before, after) = (harness.previous_tree(), harness.latest_tree());
+            if let (Some(ready), None) = (before.get("/a/b/ready"), after.get("/a/b/ready")) {
+                let mut members = after.values().filter(|znode| znode.owner.is_some());
+                assert!(members.all(|member| member.czxid > ready.czxid), "{before:?}");
             }
         }
 

@@ -134,6 +134,11 @@ impl<S: Scenario> Harness<S> {
         self.history[self.clients[at].begun..].iter().map(|tree| &**tree)
     }
 
+    /// The tree before the latest transaction.
+    pub(super) fn previous_tree(&self) -> &Tree {
+        &self.history[self.history.len().saturating_sub(2)]
+    }
+
     pub(super) fn random(&mut self) -> u128 {
         u128::from(self.rng.next_u64()) << 64 | u128::from(self.rng.next_u64())
     }
