@@ -241,3 +241,11 @@ fn a_reconfiguration_in_flight_gets_its_quorum() {
     let report = run(seed, ensemble_options_for(EngineKind::Raft, seed));
     assert_eq!(report.violation, None, "{report}");
 }
+
+/// One voter is slow while another is partitioned.
+#[test]
+fn a_member_that_was_slow_returns_to_the_ring() {
+    let seed = 66_001_298;
+    let report = run(seed, ensemble_options_for(EngineKind::Totem, seed));
+    assert_eq!(report.violation, None, "{report}");
+}

@@ -151,8 +151,9 @@ impl Replica {
                     || !self.has_other_healthy_quorum(MemberHealth::Strained) =>
             {
                 self.stall_monitor.withdrawn_until = None;
-                self.stall_monitor.last_withdrawal =
-                    self.stall_monitor.last_withdrawal.map(|(lasted, _)| (lasted, now));
+                // A withdrawal that was cut short does not show that it should have been longer.
+                let completed = self.stall_monitor.last_withdrawal.filter(|_| now >= until);
+                self.stall_monitor.last_withdrawal = completed.map(|(lasted, _)| (lasted, now));
                 self.update_allowed_nodes(now, out);
             }
             None if level >= timeouts.stuck / 2 && self.may_withdraw() => {
@@ -189,9 +190,16 @@ impl Replica {
 
     /// Whether a quorum can be formed from the other members whose condition is `least` or better.
     fn has_other_healthy_quorum(&self, least: MemberHealth) -> bool {
-        self.log.configuration().1.is_quorum(|node| {
-            matches!(self.announcement_of(node), Some(SettingsAnnouncement::Current(_, is)) if *is >= least)
-        })
+        let configuration = self.log.configuration().1;
+        let is_in_ring = |node| self.ring.members().contains(&node);
+        let is_healthy = |node| match self.announcement_of(node) {
+            Some(SettingsAnnouncement::Current(_, health)) => *health >= least,
+            Some(SettingsAnnouncement::Legacy(_)) | None => false,
+        };
+        // If this member's ring is a quorum, no other ring serves. The announcement of a member
+        // outside it is then from before a partition that has left the connection open.
+        let is_only_ring = configuration.is_quorum(is_in_ring);
+        configuration.is_quorum(|node| is_healthy(node) && (is_in_ring(node) || !is_only_ring))
     }
 
     fn withdraw_from_ring(&mut self, now: Time, out: &mut Vec<Output>) {

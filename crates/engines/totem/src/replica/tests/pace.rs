@@ -105,3 +105,14 @@ fn a_slow_member_returns_at_once_when_the_quorum_needs_it() {
     assert_eq!(ring_of(&cluster, 1), [1, 3]);
     assert_eq!(cluster.applied_items(3), cluster.applied_items(1));
 }
+
+#[test]
+fn a_slow_member_does_not_withdraw_in_favour_of_a_silent_one() {
+    let mut cluster = calm(3);
+    cluster.pause(2);
+    cluster.advance_time(ms(3000));
+    assert_eq!(ring_of(&cluster, 1), [1, 3]);
+    let epoch = cluster.status(1).epoch;
+    write_slowly(&mut cluster, 1, &[3], 30);
+    assert_eq!((take_warning(&mut cluster, 3), cluster.status(1).epoch), (String::new(), epoch));
+}
