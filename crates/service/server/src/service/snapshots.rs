@@ -12,6 +12,7 @@ use crate::state::hub::TreeAndConnections;
 use crate::status::counters::millis;
 use base::Zxid;
 use broadcast::LogFormat;
+use node::migration::EngineDirs;
 use node::{Input, SnapshotOptions, SnapshotStartResult, SnapshotTask};
 use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex};
@@ -50,8 +51,8 @@ impl SnapshotRunner {
             let (disk, dirs) = (disk.clone(), settings.dirs());
             // The copy has the layout of a data directory, so that the tools can read it.
             let root = settings.config.storage.data_dir.join(REPLACED_DATA_DIR);
-            let copy =
-                DataDirs::single(root.join(settings.engine().capabilities().folder)).snapshots();
+            let member = DataDirs::single(root.clone());
+            let copy = EngineDirs { member }.of(settings.engine()).snapshots();
             runner.back_up_replaced = Some(Box::new(move || {
                 storage::back_up_replaced(&disk, &dirs, &copy).map(|()| root.clone())
             }));
