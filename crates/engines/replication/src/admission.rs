@@ -8,8 +8,8 @@
 //! empty -- enough of the initial voters are empty, and no peer has data ---> founder, votes
 //!   |                                                                           ^     |
 //!   | a peer that it has dialled has data                the engine readmits it |     | a peer has
-//!   v                                                                           |     v seen a
-//!   later
+//!   |                                                                           |     | seen a
+//!   v                                                                           |     v later
 //! lost: follows, and counts for no quorum --------------------------------------+   lost  start
 //! ```
 //!
@@ -436,6 +436,7 @@ impl AdmissionState {
         if self.is_lost && !self.is_empty() {
             (self.is_lost, self.is_changed) = (false, true);
             self.set_newcomer(false, effects);
+            self.outnumber_abandoned_disks(effects);
             self.persist_register(LOST, 0, effects);
             emit_notice(OperatorNotice::VoteRestored, effects.out);
         }

@@ -90,50 +90,65 @@ fn a_reconfiguration_that_was_never_decided_stays_void() {
     assert!(failed.is_empty(), "seed {}: {:?}", failed[0].seed, failed[0].violation);
 }
 
+fn assert_passes<S: EngineAdapter>(seed: u64) {
+    let report = run_seed::<S>(seed);
+    assert!(report.violation.is_none(), "{}", minimize_and_describe(&report, &simulate::<S>));
+}
+
 /// A member's only snapshot ends with an entry that was never decided, and the member must truncate
 /// its log to a point before that entry. The member cannot roll its state back that far. It must
 /// therefore fetch a new snapshot, and keep the old snapshot until the new one arrives.
 #[test]
 fn state_that_cannot_be_rolled_back_is_replaced() {
-    let report = run_seed::<ZabAdapter>(40_320);
-    assert!(
-        report.violation.is_none(),
-        "{}",
-        minimize_and_describe(&report, &simulate::<ZabAdapter>)
-    );
+    assert_passes::<ZabAdapter>(40_320);
 }
 
 /// The leader restarts on an old copy, while a voter still holds the vote for its former history.
 #[test]
 fn an_old_copy_does_not_lead_by_stale_votes() {
-    let report = run_seed::<ZabAdapter>(8_100_088);
-    assert!(
-        report.violation.is_none(),
-        "{}",
-        minimize_and_describe(&report, &simulate::<ZabAdapter>)
-    );
+    assert_passes::<ZabAdapter>(8_100_088);
 }
 
 /// A member catches up on a new disk, and restarts before its leader's first ping.
 #[test]
 fn a_new_disk_keeps_its_vote_after_a_restart() {
-    let report = run_seed::<ZabAdapter>(8_102_125);
-    assert!(
-        report.violation.is_none(),
-        "{}",
-        minimize_and_describe(&report, &simulate::<ZabAdapter>)
-    );
+    assert_passes::<ZabAdapter>(8_102_125);
+}
+
+/// The survivors still vote for the wiped leader, and need the vote of an empty member.
+#[test]
+fn a_wiped_leader_does_not_block_the_election() {
+    assert_passes::<ZabAdapter>(66_000_455);
+}
+
+/// The last voter joins by `reconfig`. Later a member of another ensemble takes its address.
+#[test]
+fn a_reconfiguration_completes_the_founding() {
+    assert_passes::<ZabAdapter>(66_015_411);
+}
+
+/// A founder may be wiped only if the others are a quorum. Those that have not started are not.
+#[test]
+fn members_that_never_started_have_no_vote() {
+    assert_passes::<RaftAdapter>(66_002_656);
+}
+
+/// Only a partitioned observer has seen the disk that a member used before its readmission.
+#[test]
+fn an_abandoned_disk_does_not_outdate_a_readmitted_one() {
+    assert_passes::<TotemAdapter>(66_019_962);
+}
+
+/// All members have the same state just before one of them begins the last epoch.
+#[test]
+fn a_ring_that_is_forming_has_not_converged() {
+    assert_passes::<TotemAdapter>(66_012_127);
 }
 
 /// The leader needs a voter that lacks 6,000 entries, and can send it only six per second.
 #[test]
 fn a_voter_that_catches_up_slowly_counts_as_progress() {
-    let report = run_seed::<RaftAdapter>(8_210_023);
-    assert!(
-        report.violation.is_none(),
-        "{}",
-        minimize_and_describe(&report, &simulate::<RaftAdapter>)
-    );
+    assert_passes::<RaftAdapter>(8_210_023);
 }
 
 #[test]

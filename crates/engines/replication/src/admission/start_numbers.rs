@@ -106,6 +106,16 @@ impl AdmissionState {
         self.starts.has_unrecorded = !may_readmit && lost().next().is_some();
     }
 
+    /// Raises the count of a member that is being readmitted. Another of its disks may have reached
+    /// the same count without ever getting a vote. A peer that has been cut off since it saw that
+    /// disk would otherwise take this one for outdated.
+    pub(super) fn outnumber_abandoned_disks(&mut self, effects: &mut AdmissionOutputs<'_>) {
+        if self.disk_token.is_some() {
+            self.starts.skip_starts(READMISSION_STEP);
+            self.persist_register(START_NUMBER, self.starts.own, effects);
+        }
+    }
+
     fn record_start_number(
         &mut self,
         place: usize,
@@ -150,6 +160,11 @@ impl OutdatedDiskDetector {
         is_own && seen != self.own && seen & COUNT_MASK >= (self.own & COUNT_MASK).max(COUNT_UNIT)
     }
 
+    fn skip_starts(&mut self, starts: u64) {
+        let count = ((self.own & COUNT_MASK) + starts * COUNT_UNIT).min(COUNT_MASK);
+        self.own = self.own & !COUNT_MASK | count;
+    }
+
     /// Updates `own` when a peer connects, and returns whether `own` has changed. `seen` is the
     /// latest start number that the peer remembers for this member. `own` changes when the first
     /// peer connects, and when it must skip past a start that this member has forgotten.
@@ -179,6 +194,9 @@ fn table_index(node: NodeId) -> usize {
 /// peers do not mark the member as lost again. Skipping them is safe, because one readmission
 /// covers everything that the member has forgotten.
 const FORGOTTEN_MAX: u64 = 1024;
+/// How far the count jumps at a readmission. The next disk's jump must exceed this one, because its
+/// peers may not have heard of this one.
+const READMISSION_STEP: u64 = FORGOTTEN_MAX / 2;
 const DISK_MASK: u64 = 0xffff_ff00_0000_0000;
 const COUNT_MASK: u64 = 0x0000_00ff_ffff_0000;
 /// A count of 1.
@@ -188,7 +206,7 @@ const RANDOM_MASK: u64 = 0x0fff;
 
 #[cfg(test)]
 mod tests {
-    use super::OutdatedDiskDetector;
+    use super::{OutdatedDiskDetector, READMISSION_STEP};
     use base::{NodeId, Rng};
     use broadcast::RecoveredJournal;
 
@@ -209,6 +227,16 @@ mod tests {
         let later = started(1, 0xb, earlier.own);
         assert!(earlier.is_outdated(later.own));
         assert!(!later.is_outdated(earlier.own) && !later.is_outdated(later.own));
+    }
+
+    #[test]
+    fn a_readmitted_disk_outdates_an_abandoned_one_but_not_the_next() {
+        let first = started(1, 0xa, 0);
+        let (abandoned, mut readmitted) = (started(1, 0xb, first.own), started(1, 0xc, first.own));
+        let next = started(1, 0xd, readmitted.own);
+        readmitted.skip_starts(READMISSION_STEP);
+        assert!(!readmitted.is_outdated(abandoned.own) && abandoned.is_outdated(readmitted.own));
+        assert!(readmitted.is_outdated(next.own));
     }
 
     #[test]

@@ -251,6 +251,9 @@ impl LookingState {
             return links.send(state, from, message, out);
         }
         if !names_a_voter {
+            if heard.round > state.round {
+                self.retract_echoed_vote(state, links, out);
+            }
             return;
         }
         if heard.round > state.round {
@@ -264,6 +267,21 @@ impl LookingState {
             self.announce_changed_vote(state, links, out);
         }
         self.received_votes.insert(from, heard);
+    }
+
+    /// Stops echoing a vote that no voter sends any more. This member cannot join a round whose
+    /// candidate it rejects, and an empty voter waits for every vote of an earlier round.
+    fn retract_echoed_vote(
+        &mut self,
+        state: &mut CommonMemberState,
+        links: &mut ElectionLinks,
+        out: &mut Vec<Output>,
+    ) {
+        let is_echo = Vote::for_self(state) == Vote::NONE && self.proposal != Vote::NONE;
+        if is_echo && self.looking_votes.is_empty() {
+            self.proposal = Vote::NONE;
+            self.broadcast_vote(state, links, out);
+        }
     }
 
     /// Whether the voters ignore this member's round, because it sends them no vote.

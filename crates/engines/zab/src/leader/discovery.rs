@@ -75,6 +75,21 @@ impl LeaderState {
         Ok(())
     }
 
+    /// Completes a founding after a reconfiguration, which can remove the last missing voter, or
+    /// make a voter of a learner that stays connected.
+    pub(super) fn record_promoted_learners(
+        &self,
+        state: &mut CommonMemberState,
+        out: &mut Vec<Output>,
+    ) {
+        if state.reconfig && self.is_established() {
+            let active = self.learners.values().filter(|it| it.stage == LearnerStage::Active);
+            let voters: Vec<NodeId> =
+                active.map(|it| it.node).filter(|node| state.ensemble.is_voter(*node)).collect();
+            state.record_joined_voters(voters.into_iter(), out);
+        }
+    }
+
     /// Compares a learner's history with that of a new ensemble, and counts the learner as joined.
     ///
     /// # Errors

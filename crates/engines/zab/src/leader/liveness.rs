@@ -50,6 +50,7 @@ impl LeaderState {
         self.tick_at = now + state.limits.tick / 2;
         self.ticks += 1;
         self.confirm_identity(state, out);
+        self.record_promoted_learners(state, out);
         state.persist_deferred_state(out);
         if self.phase >= LeaderPhase::Synchronization(base::Lsn::ZERO) {
             self.send_ping_round(state, out);

@@ -160,7 +160,7 @@ pub struct EngineProperties {
     /// replica's service forwards the read to the primary's service.
     pub reads_at_replicas: bool,
     /// Which seeds allow log entries to change the membership.
-    pub reconfig_frequency: SeedsWithReconfig,
+    pub seeds_with_reconfig: SeedsWithReconfig,
     /// Whether the engine can refuse a membership change that is not possible now, while it
     /// continues to accept other proposals.
     pub refuses_changes: bool,
@@ -183,7 +183,7 @@ impl Default for EngineProperties {
             lost_voters: false,
             readmits: false,
             reads_at_replicas: false,
-            reconfig_frequency: SeedsWithReconfig::Never,
+            seeds_with_reconfig: SeedsWithReconfig::Never,
             refuses_changes: false,
             ranked_by_log: false,
             votes_by_slot: false,

@@ -83,12 +83,12 @@ fn draw_type_erased_run(
     let mut membership = draw_initial_membership(
         &mut rng,
         properties.voters_min,
-        properties.reconfig_frequency == SeedsWithReconfig::Always,
+        properties.seeds_with_reconfig == SeedsWithReconfig::Always,
     );
     if properties.supports_groups && rng.one_in(4) {
         membership.groups = draw_groups(&membership, &mut rng);
     }
-    if properties.reconfig_frequency == SeedsWithReconfig::Half && membership.groups.is_empty() {
+    if properties.seeds_with_reconfig == SeedsWithReconfig::Half && membership.groups.is_empty() {
         // This draw uses its own generator, so that it does not affect the runs of seeds without
         // membership changes.
         let mut rng = Rng::new(!seed);

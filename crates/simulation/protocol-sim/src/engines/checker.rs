@@ -83,8 +83,7 @@ pub(crate) struct SafetyChecker {
     pub(crate) has_lost_vote: Vec<bool>,
     /// The history that each member held before its disk was wiped.
     history_before_wipe: Vec<HistoryHash>,
-    /// Members that cannot vote yet, because they started too late to take part in founding the
-    /// ensemble.
+    /// Members that cannot vote yet, because they have not taken part in founding the ensemble.
     pub(crate) waiting: Vec<bool>,
     /// How often a member has regained its vote.
     pub(crate) readmission_count: u64,
@@ -109,7 +108,7 @@ impl SafetyChecker {
             disk_summaries: vec![DiskSummary::default(); members],
             has_lost_vote: vec![false; members],
             history_before_wipe: vec![HistoryHash::ROOT; members],
-            waiting: vec![false; members],
+            waiting: vec![subject.properties.readmits && subject.stores_identity(); members],
             ..SafetyChecker::default()
         }
     }

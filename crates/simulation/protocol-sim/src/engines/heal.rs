@@ -186,11 +186,13 @@ impl EngineSimulation {
             !self.adapter.replicas_know_primary()
                 || self.members.iter().any(|m| m.host.node == node && m.host.is_primary())
         };
+        let nodes: Vec<_> = serving.iter().map(|member| self.members[*member].host.node).collect();
         let agrees = |member: &usize| {
             let host = &self.members[*member].host;
             let follows =
                 matches!(host.view, Some(ServingRole::Replica { primary }) if is_primary(primary));
-            host.state.chain == frontier && (follows || host.is_primary())
+            let is_in_ring = host.engine.as_ref().is_some_and(|it| it.is_in_ring_with(&nodes));
+            host.state.chain == frontier && (follows || host.is_primary()) && is_in_ring
         };
         let slowest = serving.iter().map(|member| self.members[*member].host.state.last).min();
         let applied = slowest.unwrap_or(Zxid::ZERO).min(progress.backlog);

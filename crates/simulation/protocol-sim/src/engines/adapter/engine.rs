@@ -28,6 +28,12 @@ pub trait RunningEngine: Machine<Input = Input, Output = Output> + CloneEngine +
         false
     }
 
+    /// Whether the member serves in a ring with all these nodes; `true` for an engine without rings.
+    /// Its role does not show that, since a member stays primary for a while after its ring broke.
+    fn is_in_ring_with(&self, _nodes: &[NodeId]) -> bool {
+        true
+    }
+
     /// Notifies the engine that the member's state was replaced. `change` is the last membership
     /// change in the new state.
     fn on_state_replaced(&mut self, _change: Option<(Zxid, Members)>) {}

@@ -159,7 +159,7 @@ pub(super) fn raft_paxos_properties() -> EngineProperties {
         // An entry that was never decided can be replaced by another one with the same zxid.
         unique_zxids: false,
         readmits: true,
-        reconfig_frequency: SeedsWithReconfig::Always,
+        seeds_with_reconfig: SeedsWithReconfig::Always,
         refuses_changes: true,
         reads_at_replicas: true,
         ..EngineProperties::default()

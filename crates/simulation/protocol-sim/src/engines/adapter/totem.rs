@@ -141,6 +141,12 @@ impl RunningEngine for Replica {
         self.take_warning().is_some()
     }
 
+    fn is_in_ring_with(&self, nodes: &[NodeId]) -> bool {
+        let status = self.status();
+        status.role == replica::Role::Primary
+            && nodes.iter().all(|node| status.members.contains(node))
+    }
+
     fn role_view(&self) -> RoleDescription {
         Replica::view(self)
     }

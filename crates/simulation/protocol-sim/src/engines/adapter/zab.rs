@@ -45,7 +45,7 @@ impl EngineAdapter for ZabAdapter {
             voters_min: 2,
             supports_groups: true,
             lost_voters: true,
-            reconfig_frequency: SeedsWithReconfig::Half,
+            seeds_with_reconfig: SeedsWithReconfig::Half,
             ..EngineProperties::default()
         }
     }
