@@ -246,12 +246,9 @@ impl Replica {
         // member wins.
         let decided = recovered_journal.committed();
         let members = (decided, Arc::clone(recovered_journal.configuration_at(decided)));
-        let ring = Ring::start(
-            config.ring_config(recovered_journal.configuration().1),
-            reserved,
-            now,
-            &mut ring_outputs,
-        );
+        let ring_config = config.ring_config(recovered_journal.configuration().1);
+        let reserved = admission::skip_ring_numbers(reserved, rng.clone());
+        let ring = Ring::start(ring_config, reserved, now, &mut ring_outputs);
         let mut replica = Replica {
             config,
             ring,

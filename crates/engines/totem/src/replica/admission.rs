@@ -10,7 +10,7 @@
 use super::epochs::EpochPhase;
 use super::message::OrderedMessage;
 use super::{Replica, emit_event};
-use base::{NodeId, Time};
+use base::{NodeId, Rng, Time};
 use broadcast::Output;
 use replication::{ConfigFileSummary, Configuration, LeaderSearchTimer, MembershipStatus};
 use std::sync::Arc;
@@ -103,7 +103,8 @@ impl Replica {
 
     /// Periodically reports that this member has no quorum, and which voters are missing.
     pub(super) fn report_missing_quorum(&mut self, now: Time, out: &mut Vec<Output>) {
-        if self.serving_epoch().is_some() {
+        // The advice for a lost quorum would be wrong on a member that stays out because it is slow.
+        if self.serving_epoch().is_some() || self.stall_monitor.is_withdrawn() {
             self.leader_search = None;
             return;
         }
@@ -128,5 +129,13 @@ impl Replica {
     }
 }
 
+/// Skips a random count of ring numbers at a restart. Members compare their logs by epoch, so a disk
+/// and a restored copy of it must not both go on to write entries in the same epoch.
+pub(super) fn skip_ring_numbers(reserved: u64, mut rng: Rng) -> u64 {
+    if reserved == 0 { 0 } else { reserved + rng.below(SKIPPED_RINGS_MAX) }
+}
+
+/// Large enough for collisions to be rare, and small enough for millions of restarts.
+const SKIPPED_RINGS_MAX: u64 = 1 << 18;
 /// The number of election timeouts without an epoch that is considered normal and not reported.
 const QUIET_TIMEOUTS: u32 = 4;

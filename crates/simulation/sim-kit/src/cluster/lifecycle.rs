@@ -160,6 +160,11 @@ impl<P: ClusterProtocol> Cluster<P> {
         order.extend_from_slice(&state[both..]);
     }
 
+    /// Lets another history begin, after a test has made the ensemble lose data.
+    pub fn forget_applied_order(&mut self) {
+        self.order.clear();
+    }
+
     /// The number of leadership periods that had a leader.
     #[must_use]
     pub fn led_period_count(&self) -> usize {

@@ -120,6 +120,32 @@ fn a_member_far_ahead_of_restored_members_stops() {
     });
 }
 
+/// Member 3 starts twice from the same files: once beside member 1, and once beside member 2.
+#[test]
+fn histories_that_continue_the_same_copy_are_not_merged() {
+    let mut cluster = with_items(3, &["a"]);
+    (2..=3).for_each(|id| cluster.crash(id));
+    let copy = cluster.disks[&3].clone();
+    cluster.crash(1);
+    cluster.foreign.extend(1..=3);
+    for (partner, text) in [(1, "b"), (2, "c")] {
+        cluster.disks.insert(3, copy.clone());
+        cluster.forget_applied_order();
+        [partner, 3].into_iter().for_each(|id| cluster.start(id));
+        cluster.advance_time(ms(5000));
+        cluster.propose(3, &[text]);
+        cluster.advance_time(ms(1000));
+        assert_eq!(cluster.applied_items(partner), ["a", text]);
+        cluster.isolate(partner);
+        cluster.crash(3);
+    }
+    cluster.heal();
+    cluster.run_until("a member stops", |cluster| {
+        let mut reasons = cluster.members.values().filter_map(|member| member.fatal.as_ref());
+        reasons.any(|reason| reason.contains("has diverged"))
+    });
+}
+
 /// A member that loses its disk also loses its ring numbers.
 #[test]
 fn voter_with_lost_disk_catches_up_but_does_not_complete_a_quorum() {
