@@ -121,22 +121,10 @@ fn a_wiped_leader_does_not_block_the_election() {
     assert_passes::<ZabAdapter>(66_000_455);
 }
 
-/// The last voter joins by `reconfig`. Later a member of another ensemble takes its address.
-#[test]
-fn a_reconfiguration_completes_the_founding() {
-    assert_passes::<ZabAdapter>(66_015_411);
-}
-
 /// A founder may be wiped only if the others are a quorum. Those that have not started are not.
 #[test]
 fn members_that_never_started_have_no_vote() {
     assert_passes::<RaftAdapter>(66_002_656);
-}
-
-/// Only a partitioned observer has seen the disk that a member used before its readmission.
-#[test]
-fn an_abandoned_disk_does_not_outdate_a_readmitted_one() {
-    assert_passes::<TotemAdapter>(66_019_962);
 }
 
 /// All members have the same state just before one of them begins the last epoch.

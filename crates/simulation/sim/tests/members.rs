@@ -249,3 +249,11 @@ fn a_member_that_was_slow_returns_to_the_ring() {
     let report = run(seed, ensemble_options_for(EngineKind::Totem, seed));
     assert_eq!(report.violation, None, "{report}");
 }
+
+/// A new member restarts with the uncommitted entry that adds it, and its file lacks the leader.
+#[test]
+fn a_joining_member_finds_the_leader_that_needs_it() {
+    let seed = 67_001_311;
+    let report = run(seed, ensemble_options_for(EngineKind::Zab, seed));
+    assert_eq!(report.violation, None, "{report}");
+}

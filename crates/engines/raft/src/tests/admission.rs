@@ -152,6 +152,25 @@ fn an_earlier_disk_counts_as_lost_for_a_member_that_has_not_met_the_later_one() 
 }
 
 #[test]
+fn a_disk_that_never_voted_does_not_outdate_the_readmitted_one() {
+    let mut cluster = founded(&[1, 2, 3, 4, 5]);
+    // Member 4 alone sees the second disk of member 5, while its other connections look open.
+    (1..=3).for_each(|id| cluster.pause(id));
+    wipe(&mut cluster, 5);
+    cluster.start(5);
+    cluster.advance_time(ms(200));
+    assert!(!votes(&cluster, 5));
+    wipe(&mut cluster, 5);
+    (1..=4).for_each(|id| cluster.crash(id));
+    [1, 2, 3, 5].into_iter().for_each(|id| cluster.start(id));
+    cluster.run_until("it votes again", |cluster| votes(cluster, 5));
+    (1..=2).for_each(|id| cluster.crash(id));
+    cluster.start(4);
+    cluster.advance_time(ms(10_000));
+    assert!(votes(&cluster, 5) && cluster.primary().is_some());
+}
+
+#[test]
 fn a_half_open_connection_to_a_wiped_disk_founds_nothing() {
     let mut cluster = prepared(&[1, 2, 3]);
     [1, 2].into_iter().for_each(|id| cluster.start(id));

@@ -167,7 +167,11 @@ impl Zab {
             return;
         }
         let Some(membership) = self.core.parse_configuration(text) else { return };
-        if membership.version() < self.core.shown_configuration {
+        // A member that waits to be added has stored only the ids of the voters in force. It needs
+        // their addresses, also if its state shows the uncommitted entry that adds it.
+        let is_needed = self.core.is_joining
+            && membership.version() == self.core.ensemble.active_voter_lists().version;
+        if !is_needed && membership.version() < self.core.shown_configuration {
             return;
         }
         let changed = !self.core.ensemble.committed.has_same_members(&membership);

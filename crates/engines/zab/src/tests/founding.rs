@@ -1,6 +1,6 @@
 //! Who may found an ensemble, and what happens if a voter with data was late.
 
-use super::harness::{Cluster, ClusterHarness};
+use super::harness::{Cluster, ClusterHarness, members_text};
 use super::{ORDERS, guarded, ms, z};
 use crate::QUORUM;
 use broadcast::BootstrapPolicy;
@@ -255,4 +255,16 @@ fn with_never_a_single_voter_waits_for_the_permission() {
     assert_eq!((cluster.leader(), cluster.epochs(1).1), (None, 0));
     cluster.set_bootstrap(1, BootstrapPolicy::All);
     assert_eq!(cluster.elect(), 1);
+}
+
+#[test]
+fn removing_the_missing_voter_completes_the_founding() {
+    let mut cluster = guarded(3);
+    cluster.setup.reconfig = true;
+    let leader = cluster.start_and_elect(&[2, 3]);
+    cluster.advance_time(ms(2_000));
+    assert!(cluster.is_provisional(2) && cluster.is_provisional(3));
+    cluster.reconfigure(leader, &members_text(&[2, 3]));
+    cluster.advance_time(ms(5_000));
+    assert!(!cluster.is_provisional(2) && !cluster.is_provisional(3));
 }
