@@ -62,7 +62,8 @@ impl World {
                 return false;
             };
             let machine = &self.machines[link.member];
-            machine.serves() && !machine.is_kept_down
+            // A slow fsync that began during the faults may still block the member.
+            machine.serves() && !machine.is_kept_down && machine.stalled_at <= self.now
         };
         let on_the_way = self.options.tick * 2;
         let in_use = |client: &crate::client::SimClient| {

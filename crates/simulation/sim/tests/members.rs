@@ -257,3 +257,11 @@ fn a_joining_member_finds_the_leader_that_needs_it() {
     let report = run(seed, ensemble_options_for(EngineKind::Zab, seed));
     assert_eq!(report.violation, None, "{report}");
 }
+
+/// The former leader is still blocked in an fsync when its client's session expires.
+#[test]
+fn a_slow_fsync_can_outlast_the_faults() {
+    let seed = 67_001_879;
+    let report = run(seed, ensemble_options_for(EngineKind::Raft, seed));
+    assert_eq!(report.violation, None, "{report}");
+}
