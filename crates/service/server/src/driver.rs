@@ -117,6 +117,8 @@ pub(crate) struct MemberDriver {
     /// The time of the last periodic publication of the member's status. Publications that an event
     /// triggered do not count.
     published_at: Time,
+    /// The version of the configuration in the published status.
+    published_version: Option<i64>,
     latencies: CommitLatencyTracker,
     samples: AckLatencySamples,
     /// The member's role while it serves clients. `None` while it does not serve, and on a
@@ -202,6 +204,7 @@ impl MemberDriver {
             failure: signal,
             role_tracker: RoleChangeTracker::default(),
             published_at: Time::ZERO,
+            published_version: None,
             latencies: CommitLatencyTracker::default(),
             samples,
             serving_role: None,
@@ -270,12 +273,7 @@ impl MemberDriver {
         inbox.set_log_full(self.member.is_log_full());
         self.count_decided();
         let ended = self.clock.now();
-        if ended.since(self.published_at) >= PUBLISH_EVERY {
-            self.record_ensemble_contact();
-            self.update_slow_disk_alarm(ended);
-            self.published_at = ended;
-            self.publish_role_status();
-        }
+        self.publish_if_due(ended);
         if ended.since(started) > STALLED_ROUND_THRESHOLD {
             // Clients may have sent pings that could not be read during the stall. Their sessions
             // must not expire before those pings are read.
@@ -484,8 +482,6 @@ impl MemberDriver {
     }
 }
 
-/// The minimum interval for publishing the member's status, unless an event triggers it.
-const PUBLISH_EVERY: Duration = Duration::from_millis(50);
 /// If a round takes longer than this, no session expires for the next [`EXPIRY_GRACE_PERIOD`],
 /// because client pings may still be unread.
 const STALLED_ROUND_THRESHOLD: Duration = Duration::from_millis(500);

@@ -84,6 +84,12 @@ impl<S: SharedTreeAccess> Member<S> {
         self.take_events(out);
     }
 
+    /// The version of the committed configuration; `None` on a standalone server.
+    #[must_use]
+    pub fn configuration_version(&self) -> Option<i64> {
+        Some(self.engine.configuration()?.version())
+    }
+
     /// The last committed position that this member knows of; `None` on a standalone server.
     #[must_use]
     pub fn committed(&self) -> Option<Zxid> {

@@ -9,12 +9,27 @@ use crate::status::limit_log::LimitReached;
 use crate::status::role_status::RoleStatus;
 use base::{Time, Zxid};
 use broadcast::LinkId;
+use std::time::Duration;
 use trace::{EnsembleEvent as Happening, Event};
 
 impl MemberDriver {
+    /// Publishes the status periodically, and after a reconfiguration, which can change the member's
+    /// role without an event.
+    pub(super) fn publish_if_due(&mut self, now: Time) {
+        if now.since(self.published_at) >= PUBLISH_EVERY {
+            self.record_ensemble_contact();
+            self.update_slow_disk_alarm(now);
+            self.published_at = now;
+            self.publish_role_status();
+        } else if self.member.configuration_version() != self.published_version {
+            self.publish_role_status();
+        }
+    }
+
     /// Publishes the member's role and progress.
     pub(crate) fn publish_role_status(&mut self) {
         let Some(status) = self.member.status() else { return };
+        self.published_version = self.member.configuration_version();
         self.serving_role = status.serving.then_some(status.role);
         self.has_uncopied_history |= status.serving;
         if self.serving_role.is_none() {
@@ -77,7 +92,7 @@ impl MemberDriver {
     }
 
     /// Raises or clears the alarm of a slow disk. It stays raised between the syncs of such a disk.
-    pub(super) fn update_slow_disk_alarm(&mut self, now: Time) {
+    fn update_slow_disk_alarm(&mut self, now: Time) {
         let (alarms, time_max) = (&self.published.alarms, self.run_ahead.time);
         if self.member.disk_lag(now) > time_max / 5 {
             if self.disk_slow_at.replace(now).is_none() {
@@ -92,7 +107,7 @@ impl MemberDriver {
 
     /// Records the last sign that the ensemble works: a heartbeat, a commit, or a rotation of the
     /// token. An outage is counted from then.
-    pub(super) fn record_ensemble_contact(&self) {
+    fn record_ensemble_contact(&self) {
         let Some(committed) = self.member.committed() else { return };
         if self.member.is_ring_broken() {
             return; // the token also circulates while a new ring forms
@@ -103,3 +118,6 @@ impl MemberDriver {
         elections.record_progress(progress, self.clock.wall_at(self.published_at));
     }
 }
+
+/// The minimum interval for publishing the member's status, unless an event triggers it.
+const PUBLISH_EVERY: Duration = Duration::from_millis(50);
