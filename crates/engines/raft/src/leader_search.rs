@@ -18,7 +18,12 @@ impl Raft {
         let voters = configuration.members().filter(|node| configuration.is_voter(*node));
         let votes = |node: &NodeId| match &self.role {
             Role::Candidate(candidate) => candidate.has_vote_of(*node),
-            Role::Follower(_) | Role::Leader(_) | Role::Halted => false,
+            // This member has not asked for votes, so it counts the voters that could give one.
+            Role::Follower(_) => match self.core.links.any_link_to(*node) {
+                Some(link) => self.core.links.peer_votes(link) != Some(false),
+                None => *node == self.core.me() && self.core.votes,
+            },
+            Role::Leader(_) | Role::Halted => false,
         };
         let (voted, missing) = voters.partition(votes);
         let round = self.core.term.cast_signed();

@@ -393,3 +393,15 @@ fn a_lost_member_gives_no_vote_to_a_candidate_of_an_older_release() {
         assert_eq!(raft.core.vote, (!is_lost).then_some(from), "is_lost: {is_lost}");
     }
 }
+
+#[test]
+fn a_wiped_member_does_not_report_a_running_voter_as_missing() {
+    let mut cluster = founded(&[1, 2, 3]);
+    cluster.crash(1);
+    wipe(&mut cluster, 3);
+    cluster.start(3);
+    cluster.advance_time(ms(60_000));
+    let events = cluster.take_events(3);
+    let report = events.iter().rfind(|line| line.starts_with("there is no leader yet"));
+    assert!(report.unwrap().ends_with("voted=2 missing=1,3"), "{events:?}");
+}
