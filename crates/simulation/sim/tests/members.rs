@@ -234,34 +234,31 @@ fn totem_ensembles_converge_and_cover_rare_cases() {
     }
 }
 
+fn assert_seed_passes(engine: EngineKind, seed: u64) {
+    let report = run(seed, ensemble_options_for(engine, seed));
+    assert_eq!(report.violation, None, "{report}");
+}
+
 /// The request reaches the leader only after the faults have ended.
 #[test]
 fn a_reconfiguration_in_flight_gets_its_quorum() {
-    let seed = 66_000_436;
-    let report = run(seed, ensemble_options_for(EngineKind::Raft, seed));
-    assert_eq!(report.violation, None, "{report}");
+    assert_seed_passes(EngineKind::Raft, 66_000_436);
 }
 
 /// One voter is slow while another is partitioned.
 #[test]
 fn a_member_that_was_slow_returns_to_the_ring() {
-    let seed = 66_001_298;
-    let report = run(seed, ensemble_options_for(EngineKind::Totem, seed));
-    assert_eq!(report.violation, None, "{report}");
+    assert_seed_passes(EngineKind::Totem, 66_001_298);
 }
 
 /// A new member restarts with the uncommitted entry that adds it, and its file lacks the leader.
 #[test]
 fn a_joining_member_finds_the_leader_that_needs_it() {
-    let seed = 67_001_311;
-    let report = run(seed, ensemble_options_for(EngineKind::Zab, seed));
-    assert_eq!(report.violation, None, "{report}");
+    assert_seed_passes(EngineKind::Zab, 67_001_311);
 }
 
 /// The former leader is still blocked in an fsync when its client's session expires.
 #[test]
 fn a_slow_fsync_can_outlast_the_faults() {
-    let seed = 67_001_879;
-    let report = run(seed, ensemble_options_for(EngineKind::Raft, seed));
-    assert_eq!(report.violation, None, "{report}");
+    assert_seed_passes(EngineKind::Raft, 67_001_879);
 }

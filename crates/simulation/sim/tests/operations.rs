@@ -151,11 +151,11 @@ fn skewed_clocks_expire_no_node_early() {
 #[test]
 #[ignore = "long"]
 fn a_member_that_cannot_dial_keeps_its_sessions_and_catches_up() {
-    let coverage = with_only((EngineKind::Totem, 24), Fault::OneWayDial, 1, |options| {
+    let coverage = with_only((EngineKind::Totem, 96), Fault::OneWayDial, 1, |options| {
         // A missing report shows only if a client stays on that member for a session timeout.
         (options.duration, options.think) = (options.duration * 3, options.think * 3);
     });
-    assert!(coverage.faults[&Fault::OneWayDial] >= 12, "{coverage}");
+    assert!(coverage.faults[&Fault::OneWayDial] >= 48, "{coverage}");
 }
 
 #[test]
