@@ -101,8 +101,6 @@ pub(crate) struct MemberDriver {
     /// The snapshot that waits for a record to become durable.
     log_waiter: Option<(Lsn, Sender<()>)>,
     run_ahead: RunAheadLimits,
-    /// When the disk last lagged enough for an alarm, while that alarm is raised.
-    disk_slow_at: Option<Time>,
     published: Arc<PublishedMemberState>,
     clock: Clock,
     sync_warning: Duration,
@@ -192,7 +190,6 @@ impl MemberDriver {
             batch: CommitBatchStats::default(),
             running_commit: None,
             log_waiter: None,
-            disk_slow_at: None,
             run_ahead,
             published,
             clock,

@@ -9,3 +9,4 @@ pub(crate) mod oracle;
 pub(crate) mod purge;
 pub(crate) mod restore;
 pub(crate) mod startup_recovery;
+pub(crate) mod watchdog;

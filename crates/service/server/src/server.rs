@@ -274,7 +274,8 @@ impl<D: Disk + Send + Sync + 'static> RecoveredServer<D> {
             crate::jobs::memory_alarm::start_alarm_thread(&state).map_err(StartError::System)?;
         let bootstrap =
             crate::jobs::bootstrap::start_marker_poller(&state).map_err(StartError::System)?;
-        let monitors = oracle.into_iter().chain(bootstrap).chain([alarms]).collect();
+        let watchdog = crate::jobs::watchdog::start(&state).map_err(StartError::System)?;
+        let monitors = [oracle, bootstrap, watchdog, Some(alarms)].into_iter().flatten().collect();
         let message = if state.settings.config.ensemble.is_some() {
             "listening; clients are served while there is a leader"
         } else {

@@ -210,7 +210,7 @@ impl Replica {
         let cause = if self.stall_monitor.was_sync_slow {
             "its disk is slow"
         } else {
-            "its process is often paused"
+            "its process is often paused, or its disk was slow a moment ago"
         };
         self.stall_monitor.warning = Some(format!(
             "this member leaves the ring because {cause}; it returns when it has recovered, or \

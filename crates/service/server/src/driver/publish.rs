@@ -3,7 +3,6 @@
 use super::MemberDriver;
 use crate::peers::ProbeResponse;
 use crate::process::sync::lock;
-use crate::status::alarms::AlarmKind;
 use crate::status::events;
 use crate::status::limit_log::LimitReached;
 use crate::status::role_status::RoleStatus;
@@ -18,7 +17,9 @@ impl MemberDriver {
     pub(super) fn publish_if_due(&mut self, now: Time) {
         if now.since(self.published_at) >= PUBLISH_EVERY {
             self.record_ensemble_contact();
-            self.update_slow_disk_alarm(now);
+            if self.member.disk_lag(now) > self.run_ahead.time / 5 {
+                self.published.report_slow_disk();
+            }
             self.published_at = now;
             self.publish_role_status();
         } else if self.member.configuration_version() != self.published_version {
@@ -89,20 +90,6 @@ impl MemberDriver {
             return self.rejection_log.log(event, remote);
         }
         events::log_event(event);
-    }
-
-    /// Raises or clears the alarm of a slow disk. It stays raised between the syncs of such a disk.
-    fn update_slow_disk_alarm(&mut self, now: Time) {
-        let (alarms, time_max) = (&self.published.alarms, self.run_ahead.time);
-        if self.member.disk_lag(now) > time_max / 5 {
-            if self.disk_slow_at.replace(now).is_none() {
-                let message = "the disk lags behind the ensemble by over a second, so writes will \
-                               wait for it if another member fails: repair or resize the disk";
-                alarms.set(AlarmKind::DiskSlow, Some(message.to_owned()));
-            }
-        } else if self.disk_slow_at.take_if(|at| now.since(*at) > time_max).is_some() {
-            alarms.set(AlarmKind::DiskSlow, None);
-        }
     }
 
     /// Records the last sign that the ensemble works: a heartbeat, a commit, or a rotation of the

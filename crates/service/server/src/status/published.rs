@@ -2,7 +2,7 @@
 //! because it may be waiting for the disk.
 
 use crate::process::sync::lock;
-use crate::status::alarms::ActiveAlarms;
+use crate::status::alarms::{ActiveAlarms, AlarmKind};
 use crate::status::counters::ThreadCounters;
 use crate::status::disk_failure::DiskFailure;
 use crate::status::elections::ElectionHistory;
@@ -10,7 +10,7 @@ use crate::status::limit_log::LimitReachedLog;
 use crate::status::role_status::RoleStatus;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
 /// Counters, the commit latency, and the member's role. The locks are held only briefly.
@@ -27,6 +27,8 @@ pub(crate) struct PublishedMemberState {
     /// The limit for the tree's memory that is in effect.
     pub(crate) tree_limit: AtomicUsize,
     pub(crate) alarms: ActiveAlarms,
+    /// The last sign of a slow disk.
+    disk_slow_at: Mutex<Option<Instant>>,
     /// Why the server no longer writes, if a write has failed.
     pub(crate) disk_failure: OnceLock<DiskFailure>,
     /// Notified once, when a disk that was full has enough space again.
@@ -45,7 +47,6 @@ impl PublishedMemberState {
     }
 
     /// Publishes that the member has stopped serving clients, before its connections are closed.
-    /// Only the driver calls it.
     pub(crate) fn publish_not_serving(&self) {
         let mut status = lock(&self.role_status);
         if let Some(before) = status.take() {
@@ -56,6 +57,19 @@ impl PublishedMemberState {
     /// The member's role and progress in its ensemble; `None` on a standalone server.
     pub(crate) fn role_status(&self) -> Option<Arc<RoleStatus>> {
         lock(&self.role_status).clone()
+    }
+
+    /// Raises the alarm of a slow disk, or keeps it raised.
+    pub(crate) fn report_slow_disk(&self) {
+        *lock(&self.disk_slow_at) = Some(Instant::now());
+        let message = "the disk lags behind the ensemble by over a second, so writes slow down or \
+                       stop if the quorum needs this member: repair or resize the disk";
+        self.alarms.set(AlarmKind::DiskSlow, Some(message.to_owned()));
+    }
+
+    /// Whether a slow disk was reported within this time.
+    pub(crate) fn was_disk_slow_within(&self, time: Duration) -> bool {
+        lock(&self.disk_slow_at).is_some_and(|at| at.elapsed() <= time)
     }
 
     /// Records how long a commit took. Only the driver calls it.

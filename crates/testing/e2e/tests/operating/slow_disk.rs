@@ -10,11 +10,16 @@ use e2e::play::Client;
 use e2e::servers::ServerKind;
 use std::fs;
 use std::path::PathBuf;
+use std::time::Duration;
 
 const KINDS: [ServerKind; 3] = [ServerKind::QUORATE, ServerKind::RAFT, ServerKind::PAXOS];
 
 fn flag(ensemble: &Ensemble, n: usize) -> PathBuf {
     ensemble.log_path(n).with_extension("stall")
+}
+
+fn slow_flag(ensemble: &Ensemble, n: usize) -> PathBuf {
+    ensemble.log_path(n).with_extension("slow")
 }
 
 /// Returns the running ensemble and its leader.
@@ -26,6 +31,7 @@ fn three(kind: &ServerKind) -> Result<(Ensemble, usize)> {
     for n in 0..3 {
         ensemble.preload_fault_library(n)?;
         ensemble.set_env_var(n, "STALL_WHILE", &flag(&ensemble, n).to_string_lossy());
+        ensemble.set_env_var(n, "SLOW_WHILE", &slow_flag(&ensemble, n).to_string_lossy());
     }
     ensemble.start_all()?;
     let leader = ensemble.wait_for_leader()?;
@@ -94,4 +100,39 @@ fn a_leader_serves_during_a_stall_and_then_lets_another_member_lead() -> Result<
         ensemble.wait_until_all_serve()?;
         all_have(&ensemble, &paths)
     })
+}
+
+/// Otherwise its clients would keep their locks after the other members have expired the sessions.
+#[test]
+fn a_totem_member_sends_its_clients_elsewhere_during_a_stall() -> Result<()> {
+    let (mut ensemble, stalled) = three(&ServerKind::TOTEM)?;
+    let mut client = Client::open(ensemble.address(stalled))?;
+    fs::write(flag(&ensemble, stalled), "")?;
+    let other = (stalled + 1) % 3;
+    wait_until("a session", || Client::open(ensemble.address(other)).map(|_| true))?;
+    wait_until("a ping fails", || Ok(client.exchange(&[]).is_err() || !client.is_connected()))?;
+    ensemble.create_znode(other, "/after")?;
+    ensemble.wait_for_log(stalled, "sends its clients to other members")?;
+    ensure!(!ensemble.leaders().contains(&stalled));
+    ensure!(Client::open(ensemble.address(stalled)).is_err());
+
+    fs::remove_file(flag(&ensemble, stalled))?;
+    ensemble.wait_until_all_serve()?;
+    all_have(&ensemble, &["/after".to_owned()])
+}
+
+/// `can-stop` relies on the alarm.
+#[test]
+fn the_alarm_stays_raised_without_writes_until_the_disk_recovers() -> Result<()> {
+    let (ensemble, leader) = three(&ServerKind::QUORATE)?;
+    let follower = (leader + 1) % 3;
+    fs::write(flag(&ensemble, follower), "")?;
+    ensemble.create_znode(leader, "/n")?;
+    ensemble.wait_for_log(follower, "disk_slow")?;
+    fs::rename(flag(&ensemble, follower), slow_flag(&ensemble, follower))?;
+    std::thread::sleep(Duration::from_secs(12)); // well beyond the 5 s for which a lag counts
+    ensure!(!ensemble.log_text(follower)?.contains("alarm cleared"));
+
+    fs::remove_file(slow_flag(&ensemble, follower))?;
+    ensemble.wait_for_log(follower, "alarm cleared")
 }
