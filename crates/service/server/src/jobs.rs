@@ -1,10 +1,12 @@
 //! Work on the data directory, and checks that run beside the member.
 
 pub(crate) mod bootstrap;
+pub(crate) mod disk_probe;
 pub(crate) mod disk_space;
 pub(crate) mod export;
 pub(crate) mod memory_alarm;
 pub(crate) mod migration;
+pub(crate) mod monitors;
 pub(crate) mod oracle;
 pub(crate) mod purge;
 pub(crate) mod restore;

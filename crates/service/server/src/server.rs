@@ -21,8 +21,7 @@ use crate::driver::inbox::MemberInbox;
 use crate::driver::inline_commit::InlineCommitTracker;
 use crate::driver::journal_writer::DiskJournalWriter;
 use crate::driver::{MemberDriver, MemberDriverParts, MemberTimerDeadline, MemoryPressureMonitor};
-use crate::jobs::disk_space;
-use crate::jobs::oracle;
+use crate::jobs::monitors;
 use crate::jobs::restore;
 use crate::jobs::startup_recovery::{self, RecoveredData, RecoveryTimes};
 use crate::peers::{LinkContext, PeerLinks, PeerSettings, WorkerRuntime};
@@ -75,8 +74,7 @@ pub struct Server {
     workers: Vec<JoinHandle<()>>,
     standby_worker: JoinHandle<()>,
     slow_disk_driver: JoinHandle<()>,
-    disk_space: PeriodicThread,
-    /// The threads that poll the oracle and the permission to bootstrap, and evaluate the alarms.
+    disk_monitors: Vec<PeriodicThread>,
     monitors: Vec<PeriodicThread>,
     locks: Vec<DirLock>,
 }
@@ -177,7 +175,7 @@ impl Server {
             workers,
             standby_worker,
             slow_disk_driver,
-            disk_space,
+            disk_monitors,
             monitors,
             locks,
             ..
@@ -210,7 +208,7 @@ impl Server {
         state.slow_disk_driver.stop();
         let _ = slow_disk_driver.join();
         state.with_driver(MemberDriver::close_journal);
-        drop(disk_space);
+        drop(disk_monitors);
         drop(locks);
         if state.failure.reason().is_none() {
             tracing::info!("Exiting normally");
@@ -263,19 +261,13 @@ impl<D: Disk + Send + Sync + 'static> RecoveredServer<D> {
     /// If a thread cannot be spawned.
     pub fn serve(self) -> Result<Server, StartError> {
         let RecoveredServer { disk, service: state, address, runtimes, locks } = self;
-        let disk_space = disk_space::start_monitor(disk, &state).map_err(StartError::System)?;
+        let disk_monitors = monitors::start_for_disk(disk, &state).map_err(StartError::System)?;
         let slow_disk_driver = slow_disk_driver::start(&state).map_err(StartError::System)?;
         let runtimes: Vec<Arc<Runtime>> = runtimes.into_iter().map(Arc::new).collect();
         let standby_worker =
             standby_worker::start(&state, &runtimes).map_err(StartError::System)?;
         let workers = threads::start_workers(&state, &runtimes).map_err(StartError::System)?;
-        let oracle = oracle::start_oracle_poller(&state).map_err(StartError::System)?;
-        let alarms =
-            crate::jobs::memory_alarm::start_alarm_thread(&state).map_err(StartError::System)?;
-        let bootstrap =
-            crate::jobs::bootstrap::start_marker_poller(&state).map_err(StartError::System)?;
-        let watchdog = crate::jobs::watchdog::start(&state).map_err(StartError::System)?;
-        let monitors = [oracle, bootstrap, watchdog, Some(alarms)].into_iter().flatten().collect();
+        let monitors = monitors::start_for_member(&state).map_err(StartError::System)?;
         let message = if state.settings.config.ensemble.is_some() {
             "listening; clients are served while there is a leader"
         } else {
@@ -289,7 +281,7 @@ impl<D: Disk + Send + Sync + 'static> RecoveredServer<D> {
             workers,
             standby_worker,
             slow_disk_driver,
-            disk_space,
+            disk_monitors,
             monitors,
             locks,
         })

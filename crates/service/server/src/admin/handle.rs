@@ -12,6 +12,7 @@ use crate::service::remote_client::{AccessDenied, AdminCaller};
 use crate::status::alarms::AlarmKind;
 use base::Zxid;
 use std::io::Read;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 
 /// Access to a running server.
@@ -61,7 +62,8 @@ impl ServerHandle {
                 None => Health::Failed(message),
             };
         }
-        match state.serving_mode() {
+        let is_disk_hung = state.published.disk.is_hung.load(Ordering::Relaxed);
+        match state.serving_mode().filter(|_| !is_disk_hung) {
             Some(mode) => Health::Serving(mode.name()),
             None if let Some(message) = state.published.alarms.message(AlarmKind::DiskSlow) => {
                 Health::Waiting(format!("not serving clients: {message}"))

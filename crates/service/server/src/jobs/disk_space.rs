@@ -1,6 +1,5 @@
 //! Monitors the free disk space, on a dedicated thread: it warns before the disk is full, purges
-//! early, and decides when a server whose disk was full may resume. The thread also detects that a
-//! slow disk has recovered.
+//! early, and decides when a server whose disk was full may resume.
 //!
 //! Both thresholds are the size of the next snapshot plus a share of the file system. A server
 //! that resumed with less would fill the disk again at once, and restart over and over.
@@ -18,7 +17,6 @@ use crate::status::published::PublishedMemberState;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 use storage::{Disk, DiskFile};
 use tree::Tree;
 
@@ -35,7 +33,6 @@ where
     let check = move || {
         let snapshot = estimate_snapshot_size(&state.hub.tree());
         monitor.check(&state.published, snapshot);
-        monitor.check_slow_disk(&state.published);
     };
     PeriodicThread::start("disk-space", alarms::CHECK_INTERVAL, Box::new(check))
 }
@@ -79,24 +76,6 @@ impl<D: Disk> DiskSpaceMonitor<D> {
                 self.has_resumed = true;
                 published.space_freed.notify_one();
             }
-        }
-    }
-
-    /// Clears the alarm of a slow disk once that has recovered. This takes a probe, because even a
-    /// slow disk does not lag while the ensemble is idle or has no leader.
-    fn check_slow_disk(&self, published: &PublishedMemberState) {
-        if published.alarms.message(AlarmKind::DiskSlow).is_none() {
-            return;
-        }
-        let started = Instant::now();
-        if let Some(dirs) = &self.dirs {
-            // A disk that is full or fails has other alarms.
-            let _ = probe_allocation(&self.disk, &dirs.logs(), SYNC_PROBE_SIZE);
-        }
-        if started.elapsed() > SLOW_SYNC {
-            published.report_slow_disk();
-        } else if !published.was_disk_slow_within(SLOW_DISK_RECOVERY_TIME) {
-            published.alarms.set(AlarmKind::DiskSlow, None);
         }
     }
 
@@ -186,8 +165,7 @@ fn probe_allocation<D: Disk>(disk: &D, dir: &Path, bytes: u64) -> io::Result<()>
     disk.remove(&path)?; // first, so that a crash cannot leak the space
     file.allocate(bytes)?;
     // Without `fallocate`, only a write takes space.
-    let size = usize::try_from(bytes).unwrap_or(usize::MAX).min(PROBE_WRITE_SIZE);
-    file.write_at(0, &vec![1; size])?;
+    file.write_at(0, &vec![1; PROBE_WRITE_SIZE])?;
     file.sync_data()
 }
 
@@ -201,7 +179,3 @@ const MIB: u64 = 1 << 20;
 const ZNODE_OVERHEAD: u64 = 76;
 const PROBE_NAME: &str = "quorate-space-probe.tmp";
 const PROBE_WRITE_SIZE: usize = 1 << 20;
-const SYNC_PROBE_SIZE: u64 = 4096;
-/// A record waits for up to two syncs, so this causes the lag of a second that raises the alarm.
-const SLOW_SYNC: Duration = Duration::from_millis(500);
-const SLOW_DISK_RECOVERY_TIME: Duration = Duration::from_secs(5);

@@ -17,7 +17,7 @@ pub(crate) enum AlarmKind {
     DiskSpace,
     /// A write to the disk has failed, so the server accepts no writes.
     DiskFailure,
-    /// The disk lags behind those of a quorum.
+    /// The disk lags behind those of a quorum, or hangs.
     DiskSlow,
 }
 

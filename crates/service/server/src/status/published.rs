@@ -8,7 +8,7 @@ use crate::status::disk_failure::DiskFailure;
 use crate::status::elections::ElectionHistory;
 use crate::status::limit_log::LimitReachedLog;
 use crate::status::role_status::RoleStatus;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
@@ -27,12 +27,24 @@ pub(crate) struct PublishedMemberState {
     /// The limit for the tree's memory that is in effect.
     pub(crate) tree_limit: AtomicUsize,
     pub(crate) alarms: ActiveAlarms,
-    /// The last sign of a slow disk.
-    disk_slow_at: Mutex<Option<Instant>>,
+    pub(crate) disk: DiskActivity,
     /// Why the server no longer writes, if a write has failed.
     pub(crate) disk_failure: OnceLock<DiskFailure>,
     /// Notified once, when a disk that was full has enough space again.
     pub(crate) space_freed: Notify,
+}
+
+/// What the driver, the disk probe and the watchdog know about the log's disk.
+#[derive(Debug, Default)]
+pub(crate) struct DiskActivity {
+    /// Whether no commit has finished since the probe last checked.
+    pub(crate) is_idle: AtomicBool,
+    /// Incremented at the start and at the end of a test sync, so odd while one runs.
+    pub(crate) probe_changes: AtomicU64,
+    /// Whether a test sync has run for so long that the member is not ready for more clients.
+    pub(crate) is_hung: AtomicBool,
+    /// The last sign of a slow disk.
+    slow_at: Mutex<Option<Instant>>,
 }
 
 impl PublishedMemberState {
@@ -47,11 +59,13 @@ impl PublishedMemberState {
     }
 
     /// Publishes that the member has stopped serving clients, before its connections are closed.
-    pub(crate) fn publish_not_serving(&self) {
+    /// Returns the new status, which lasts until the driver publishes again.
+    pub(crate) fn publish_not_serving(&self) -> Option<Arc<RoleStatus>> {
         let mut status = lock(&self.role_status);
         if let Some(before) = status.take() {
             *status = Some(Arc::new(before.as_not_serving()));
         }
+        status.clone()
     }
 
     /// The member's role and progress in its ensemble; `None` on a standalone server.
@@ -61,19 +75,20 @@ impl PublishedMemberState {
 
     /// Raises the alarm of a slow disk, or keeps it raised.
     pub(crate) fn report_slow_disk(&self) {
-        *lock(&self.disk_slow_at) = Some(Instant::now());
-        let message = "the disk lags behind the ensemble by over a second, so writes slow down or \
-                       stop if the quorum needs this member: repair or resize the disk";
+        *lock(&self.disk.slow_at) = Some(Instant::now());
+        let message = "the disk is slow or hangs, so writes slow down or stop if the quorum needs \
+                       this member: repair or resize the disk";
         self.alarms.set(AlarmKind::DiskSlow, Some(message.to_owned()));
     }
 
     /// Whether a slow disk was reported within this time.
     pub(crate) fn was_disk_slow_within(&self, time: Duration) -> bool {
-        lock(&self.disk_slow_at).is_some_and(|at| at.elapsed() <= time)
+        lock(&self.disk.slow_at).is_some_and(|at| at.elapsed() <= time)
     }
 
     /// Records how long a commit took. Only the driver calls it.
     pub(crate) fn record_commit_latency(&self, took: Duration) {
+        self.disk.is_idle.store(false, Ordering::Relaxed);
         let took = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
         let before = self.commit.load(Ordering::Relaxed);
         // A slow commit raises the estimate immediately, and faster commits lower it gradually: a

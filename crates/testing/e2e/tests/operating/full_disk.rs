@@ -30,7 +30,7 @@ fn write_until_refused(client: &mut Client) -> Vec<String> {
     paths.take_while(|path| create_open_znode(client, path, &data).is_ok()).collect()
 }
 
-fn wait_for_probe(admin: SocketAddr, path: &str, status: u16, text: &str) -> Result<()> {
+pub(super) fn wait_for_probe(admin: SocketAddr, path: &str, status: u16, text: &str) -> Result<()> {
     wait_until(path, || {
         let answer = ask(admin, "GET", path, "", &[])?;
         let body = String::from_utf8(answer.body)?;

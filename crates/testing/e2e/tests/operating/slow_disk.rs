@@ -1,6 +1,7 @@
 //! One of three disks stops syncing. A stall without an end needs no timing: whatever completes
 //! during it has not waited for that disk.
 
+use super::full_disk::wait_for_probe;
 use anyhow::{Result, ensure};
 use e2e::ensemble::Ensemble;
 use e2e::faults::long_timeout_config;
@@ -9,6 +10,7 @@ use e2e::operator::wait_until;
 use e2e::play::Client;
 use e2e::servers::ServerKind;
 use std::fs;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -24,10 +26,15 @@ fn slow_flag(ensemble: &Ensemble, n: usize) -> PathBuf {
 
 /// Returns the running ensemble and its leader.
 fn three(kind: &ServerKind) -> Result<(Ensemble, usize)> {
+    three_with_admin_addresses(kind).map(|(ensemble, leader, _)| (ensemble, leader))
+}
+
+fn three_with_admin_addresses(kind: &ServerKind) -> Result<(Ensemble, usize, Vec<SocketAddr>)> {
     let mut config = long_timeout_config(kind);
     config.lines.retain(|line| !line.starts_with("snapCount="));
     config.lines.push("snapCount=40".to_owned());
-    let mut ensemble = Ensemble::new(&vec![kind.clone(); 3], config)?;
+    let (mut ensemble, admins) =
+        Ensemble::new(&vec![kind.clone(); 3], config)?.with_admin_servers();
     for n in 0..3 {
         ensemble.preload_fault_library(n)?;
         ensemble.set_env_var(n, "STALL_WHILE", &flag(&ensemble, n).to_string_lossy());
@@ -35,7 +42,7 @@ fn three(kind: &ServerKind) -> Result<(Ensemble, usize)> {
     }
     ensemble.start_all()?;
     let leader = ensemble.wait_for_leader()?;
-    Ok((ensemble, leader))
+    Ok((ensemble, leader, admins))
 }
 
 /// Stalls a member's disk, and writes through that member: often enough for a snapshot. Returns the
@@ -56,6 +63,10 @@ fn all_have(ensemble: &Ensemble, paths: &[String]) -> Result<()> {
         })?;
     }
     ensemble.check_trees(0, 1..3)
+}
+
+fn wait_for_disconnect(client: &mut Client) -> Result<()> {
+    wait_until("a ping fails", || Ok(client.exchange(&[]).is_err() || !client.is_connected()))
 }
 
 fn for_each_engine(test: fn(&ServerKind) -> Result<()>) -> Result<()> {
@@ -110,7 +121,7 @@ fn a_totem_member_sends_its_clients_elsewhere_during_a_stall() -> Result<()> {
     fs::write(flag(&ensemble, stalled), "")?;
     let other = (stalled + 1) % 3;
     wait_until("a session", || Client::open(ensemble.address(other)).map(|_| true))?;
-    wait_until("a ping fails", || Ok(client.exchange(&[]).is_err() || !client.is_connected()))?;
+    wait_for_disconnect(&mut client)?;
     ensemble.create_znode(other, "/after")?;
     ensemble.wait_for_log(stalled, "sends its clients to other members")?;
     ensure!(!ensemble.leaders().contains(&stalled));
@@ -135,4 +146,41 @@ fn the_alarm_stays_raised_without_writes_until_the_disk_recovers() -> Result<()>
 
     fs::remove_file(slow_flag(&ensemble, follower))?;
     ensemble.wait_for_log(follower, "alarm cleared")
+}
+
+/// No write shows the stall. The first sync that hangs belongs to the election.
+fn stall_while_idle_and_restart_the_leader(kind: &ServerKind) -> Result<()> {
+    let (mut ensemble, leader) = three(kind)?;
+    let stalled = (leader + 1) % 3;
+    let mut client = Client::open_with_timeout(ensemble.address(stalled), 60_000)?;
+    fs::write(flag(&ensemble, stalled), "")?;
+    wait_until("the alarm", || {
+        client.exchange(&[])?; // an expiry would be a write
+        Ok(ensemble.log_text(stalled)?.contains("disk_slow"))
+    })?;
+    ensemble.kill(leader)?;
+    ensemble.start(leader)?;
+    wait_for_disconnect(&mut client)?;
+    fs::remove_file(flag(&ensemble, stalled))?;
+    ensemble.wait_until_all_serve().map(drop)
+}
+
+#[test]
+fn a_stall_without_writes_is_noticed() -> Result<()> {
+    stall_while_idle_and_restart_the_leader(&ServerKind::TOTEM)?;
+    for_each_engine(stall_while_idle_and_restart_the_leader)
+}
+
+/// Nothing is committed then, so no disk lags behind the commits.
+#[test]
+fn members_are_not_ready_while_a_quorum_of_disks_stalls() -> Result<()> {
+    let (ensemble, leader, admins) = three_with_admin_addresses(&ServerKind::RAFT)?;
+    let followers = [(leader + 1) % 3, (leader + 2) % 3];
+    followers.iter().try_for_each(|n| fs::write(flag(&ensemble, *n), ""))?;
+    for n in followers {
+        wait_for_probe(admins[n], "/readyz", 503, "slow or hangs")?;
+        fs::remove_file(flag(&ensemble, n))?;
+        wait_for_probe(admins[n], "/readyz", 200, "serving")?;
+    }
+    Ok(())
 }

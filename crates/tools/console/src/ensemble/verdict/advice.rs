@@ -24,7 +24,7 @@ impl HealthAssessment {
             }
             (Role::Observer, _) if !is_voter => (Some(true), "An observer does not vote."),
             _ if !status.has_leader => {
-                (Some(false), "There is no quorum. Start the missing voters first.")
+                (Some(false), "There is no quorum. Start or repair the missing voters first.")
             }
             (_, None) => (None, "It is unknown which voters form a quorum."),
             (_, Some(true)) => return self.stop_advice_from_links(id, &others, &remain),
