@@ -224,9 +224,10 @@ const LARGE_PERCENT: usize = 70;
 const STEP_PERCENT: usize = 2;
 /// From this share on, a member that receives a tree frees its own.
 const DISCARD_PERCENT: usize = 80;
-/// The share up to which watches and buffers may make the process grow. It leaves room for their
-/// minimum limits and for the queues to other members.
-const CLIENTS_PERCENT: usize = 80;
+/// The share up to which watches and buffers may make the process grow. Below [`COMPACT_PERCENT`],
+/// it leaves room for the queue to a paused member (10 %), the recent log entries (2.5 %), and the
+/// requests in flight.
+const CLIENTS_PERCENT: usize = 75;
 /// From this share on, the tree does not grow at all.
 const CRITICAL_PERCENT: usize = 90;
 /// From this share on, a fragmented member restarts.
