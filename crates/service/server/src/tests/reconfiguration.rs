@@ -209,14 +209,14 @@ fn over_totem_members_join_leave_and_change_as_well() {
     changes_through_joint_configurations("totem");
 }
 
-/// The health check reads only the published status. It is also refreshed periodically, so a single
-/// change could show in time by chance.
+/// The health check reads only the published status. It is also refreshed periodically, and with each
+/// event, so most changes would show in time by chance.
 #[test]
 fn a_new_role_is_published_with_the_reconfiguration() {
     let ensemble = Ensemble::start("reconfigEnabled=true\nengine=totem");
     ensemble.have(&[1, 2, 3], &format!("{}\nversion=0", ensemble.lines[..3].join("\n")));
     let server = ensemble.servers[2].as_ref().unwrap().handle();
-    for (role, mode) in [(":observer;", "observer"), (":participant;", "follower")].repeat(5) {
+    for (role, mode) in [(":observer;", "observer"), (":participant;", "follower")].repeat(40) {
         let line = ensemble.lines[2].replace(":participant;", role);
         let text = change(&mut ensemble.client(1), Some(&line), None).unwrap();
         ensemble.have(&[3], &text);
