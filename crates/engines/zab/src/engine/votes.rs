@@ -108,13 +108,15 @@ impl Zab {
             self.looking.insert(from, heard);
         }
         // A looking member normally expects a response. The exception is a message from a voter to
-        // a non-voter. Voters query only other voters, so such a message is already a response.
-        let asks = heard.is_looking() && (!is_voter || self.core.ensemble.is_voter(self.core.me));
-        if asks {
+        // a non-voter. Voters query only other voters, so such a message is already a response,
+        // unless the sender has missed the reconfiguration that took this member's vote.
+        let looks = matches!(self.role, Role::Looking(_));
+        let may_be_asked =
+            self.core.ensemble.is_voter(self.core.me) || self.core.reconfig && !looks;
+        if heard.is_looking() && (!is_voter || may_be_asked) {
             let message = encode_notification(&self.core, &vote, round, state);
             // Rate limit: two looking members that each consider the other a non-voter would
             // respond to each other endlessly.
-            let looks = matches!(self.role, Role::Looking(_));
             let pause = looks.then_some(self.core.limits.notify_min);
             self.mesh.reply_to_looking_peer(&mut self.core, from, message, (now, pause), out);
         }

@@ -45,6 +45,19 @@ fn removed_member_keeps_following_without_a_vote() {
     assert_eq!(cluster.leader(), None, "1 is no voter");
 }
 
+#[test]
+fn former_voters_answer_a_voter_that_has_missed_their_removal() {
+    let mut cluster = changeable(3);
+    [4, 5].into_iter().for_each(|id| cluster.join(id, &[1, 2, 3]));
+    cluster.crash(1);
+    cluster.reconfigure(3, &members(&[1, 4, 5]));
+    cluster.advance_time(ms(5_000));
+    cluster.restart(1);
+    cluster.advance_time(ms(5_000));
+    assert!(cluster.status(1).serving);
+    assert_eq!(cluster.version(1), cluster.version(5));
+}
+
 /// The member with the larger id opens the connection, but its configuration no longer has the
 /// removed member's address.
 #[test]
