@@ -74,10 +74,16 @@ impl CommonMemberState {
             .is_some_and(|next| next.version() > self.history.last_zxid().0)
     }
 
-    /// Whether `members` suffice to discard the next configuration. Its own quorum may never
-    /// promise: a new voter that has the entry is ahead of this leader, but cannot lead.
-    pub(crate) fn can_discard_next_config(&self, members: &BTreeSet<NodeId>) -> bool {
-        self.is_reconfig_entry_missing()
+    /// Whether the promises of `members` suffice without a quorum of the next configuration. That
+    /// quorum may never promise: a new voter can be ahead of this leader, but cannot lead.
+    ///
+    /// They suffice if that configuration will be discarded, or if each of its quorums includes one
+    /// of them. In both cases, an entry that they all lack was never committed, and never will be.
+    pub(crate) fn can_skip_next_quorum(&self, members: &BTreeSet<NodeId>) -> bool {
+        let intersects_each_quorum =
+            |next: &Membership| !next.is_quorum_where(|id| !members.contains(&to_node_id(id)));
+        (self.is_reconfig_entry_missing()
+            || self.ensemble.pending_configuration().is_some_and(intersects_each_quorum))
             && self.ensemble.is_committed_quorum(members)
             && self.ensemble.is_quorum_of_earlier_lists(members)
     }

@@ -257,6 +257,12 @@ fn a_joining_member_finds_the_leader_that_needs_it() {
     assert_seed_passes(EngineKind::Zab, 67_001_311);
 }
 
+/// The leader crashes during a reconfiguration, and a new voter has the longest log.
+#[test]
+fn a_new_voter_that_is_ahead_joins_the_next_leader() {
+    assert_seed_passes(EngineKind::Zab, 68_004_101);
+}
+
 /// The former leader is still blocked in an fsync when its client's session expires.
 #[test]
 fn a_slow_fsync_can_outlast_the_faults() {

@@ -106,6 +106,9 @@ impl Zab {
         self.looking.remove(&from);
         if is_voter && heard.is_looking() {
             self.looking.insert(from, heard);
+            if self.is_rejoining_former_leader(from, &heard) {
+                return self.restart_election("the leader has stepped down".to_owned(), now, out);
+            }
         }
         // A looking member normally expects a response. The exception is a message from a voter to
         // a non-voter. Voters query only other voters, so such a message is already a response,
@@ -125,6 +128,15 @@ impl Zab {
             let ended = leader_state.handle_elector_looking(&self.core, from, now, out);
             self.leave_role_if_ended(ended, now, out);
         }
+    }
+
+    /// Whether this member tries again to join a leader that has since begun another election. If
+    /// it went on, it could miss every election, and an empty voter would abstain in all of them.
+    /// A first attempt goes on, because [`Zab::step_down`] uses it to stay out of an election.
+    fn is_rejoining_former_leader(&self, from: NodeId, heard: &ReceivedVote) -> bool {
+        matches!(&self.role, Role::Learning(learner) if learner.leader == from)
+            && heard.round > self.core.elected_round
+            && self.core.failed_joins > 1
     }
 
     /// Sends a notification to the other voters, so that they store this member's generation. A

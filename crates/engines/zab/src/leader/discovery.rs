@@ -119,8 +119,7 @@ impl LeaderState {
 
     /// Whether `members` can complete a step of discovery.
     fn is_discovery_quorum(&self, state: &CommonMemberState, members: &BTreeSet<NodeId>) -> bool {
-        let is_quorum =
-            state.ensemble.can_decide(members) || state.can_discard_next_config(members);
+        let is_quorum = state.ensemble.can_decide(members) || state.can_skip_next_quorum(members);
         is_quorum && state.may_found(self.initial_rank, members)
     }
 

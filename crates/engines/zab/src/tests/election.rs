@@ -361,3 +361,18 @@ fn quorum_of_groups_is_necessary_and_sufficient() {
     cluster.run_until_stable();
     assert_eq!(cluster.leader(), None);
 }
+
+#[test]
+fn a_member_that_rejoins_a_failing_leader_takes_part_in_the_next_election() {
+    let mut cluster = alone(1, 3);
+    let first_attempt = cluster.lead(3, 1, 0, 0);
+    cluster.hang_up(3, first_attempt);
+    let (two, three) = (cluster.open(2, 1), cluster.open(3, 1));
+    cluster.vote(2, two, Following, (3, 0, 0, 1));
+    cluster.vote(3, three, Leading, (3, 0, 0, 1));
+    cluster.vote(2, two, Looking, (2, 0, 0, 2));
+    cluster.vote(3, three, Looking, (3, 0, 0, 1));
+    assert_eq!(cluster.votes(2, two).last(), Some(&(Following, 3, 1)), "3 may still lead");
+    cluster.vote(3, three, Looking, (3, 0, 0, 2));
+    assert_eq!(cluster.votes(2, two).last(), Some(&(Looking, 3, 2)));
+}

@@ -1,7 +1,7 @@
 //! Reconfigurations that are in progress while a member synchronizes.
 
 use super::harness::{Cluster, ClusterHarness, ensemble_text, members_text as members};
-use super::{changeable, ms, z};
+use super::{changeable, guarded, ms, z};
 use crate::QUORUM;
 use trace::SyncMethod;
 
@@ -72,4 +72,55 @@ fn a_learner_that_joins_during_a_reconfiguration_activates_the_one_before() {
         assert!(cluster.status(1).serving && cluster.knows_next(1));
         assert_eq!((cluster.version(1), cluster.version(5)), (z(1, 1), z(1, 1)));
     }
+}
+
+/// Leader 3 crashes while it adds members. All have logged that entry, and only they the next one.
+fn with_new_voters_ahead(added: &[u64]) -> Cluster {
+    let mut cluster = changeable(3);
+    added.iter().for_each(|id| cluster.join(*id, &[1, 2, 3]));
+    [1, 2].into_iter().for_each(|id| cluster.hold(id, 3, QUORUM));
+    cluster.reconfigure(3, &members(&[&[1, 2, 3], added].concat()));
+    [1, 2].into_iter().for_each(|id| cluster.hold_disk(id));
+    cluster.propose(3, &["in flight"]);
+    (1..=3).for_each(|id| cluster.crash(id));
+    cluster.heal();
+    added.iter().for_each(|id| assert_eq!(cluster.on_disk(*id)[1..], ["in flight"]));
+    cluster
+}
+
+#[test]
+fn a_new_voter_that_is_ahead_does_not_block_a_leader_that_needs_it() {
+    let mut cluster = with_new_voters_ahead(&[4]);
+    let leader = cluster.start_and_elect(&[1, 2]);
+    cluster.propose(leader, &["a"]);
+    cluster.run_until_stable();
+    for id in [1, 2, 4] {
+        assert_eq!(cluster.version(id), z(1, 1), "member {id}");
+        assert_eq!(cluster.applied_items(id)[1..], ["a"], "member {id}");
+    }
+}
+
+#[test]
+fn new_voters_keep_an_entry_that_their_quorum_may_have_committed() {
+    let mut cluster = with_new_voters_ahead(&[4, 5]);
+    [1, 2].into_iter().for_each(|id| cluster.restart(id));
+    cluster.advance_time(ms(60_000));
+    assert_eq!(cluster.leader(), None);
+    cluster.start_and_elect(&[3]);
+    cluster.run_until_stable();
+    (1..=5).for_each(|id| assert_eq!(cluster.applied_items(id)[1..], ["in flight"], "member {id}"));
+}
+
+#[test]
+fn a_joining_member_finds_a_leader_that_its_file_lacks() {
+    let mut cluster = guarded(3);
+    cluster.setup.reconfig = true;
+    cluster.start_all();
+    assert_eq!(cluster.elect(), 3);
+    cluster.join(4, &[1, 2, 3]);
+    cluster.crash(4);
+    // Its state shows the uncommitted entry that adds it.
+    cluster.restart_with_file(4, &members(&[1, 2, 4]), z(1, 1));
+    cluster.advance_time(ms(5_000));
+    assert!(cluster.follows(4, Some(3)));
 }
