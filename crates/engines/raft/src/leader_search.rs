@@ -19,10 +19,9 @@ impl Raft {
         let votes = |node: &NodeId| match &self.role {
             Role::Candidate(candidate) => candidate.has_vote_of(*node),
             // This member has not asked for votes, so it counts the voters that could give one.
-            Role::Follower(_) => match self.core.links.any_link_to(*node) {
-                Some(link) => self.core.links.peer_votes(link) != Some(false),
-                None => *node == self.core.me() && self.core.votes,
-            },
+            Role::Follower(_) => {
+                self.core.links.is_able_to_vote(*node) || *node == self.core.me() && self.core.votes
+            }
             Role::Leader(_) | Role::Halted => false,
         };
         let (voted, missing) = voters.partition(votes);

@@ -52,6 +52,12 @@ impl PeerLinks {
         Some(peer.may_vote())
     }
 
+    /// Whether `node` is connected, and does not report that it may not vote.
+    #[must_use]
+    pub fn is_able_to_vote(&self, node: NodeId) -> bool {
+        self.any_link_to(node).is_some_and(|link| self.peer_votes(link) != Some(false))
+    }
+
     /// The connected servers that run with this ensemble's identity, but are not among `members`.
     #[must_use]
     pub fn joining_servers(&self, members: &Configuration) -> Vec<NodeId> {

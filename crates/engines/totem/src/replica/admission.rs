@@ -116,9 +116,8 @@ impl Replica {
         else {
             return;
         };
-        let counts = |node: &_| match self.links.any_link_to(*node) {
-            Some(link) => self.links.peer_votes(link) != Some(false),
-            None => *node == self.config.me && !self.is_lost,
+        let counts = |node: &_| {
+            self.links.is_able_to_vote(*node) || *node == self.config.me && !self.is_lost
         };
         let voters = self.log.configuration().1.voters();
         let (voted, missing) =

@@ -160,8 +160,7 @@ impl ServerHandle {
         // is fair.
         let chosen = (0..count).map(|at| &all[at * all.len() / count]);
         for entry in chosen {
-            entry.lock().connection.close();
-            entry.wake();
+            entry.close();
         }
         count
     }

@@ -74,8 +74,7 @@ impl Watchdog {
 
 fn disconnect_clients(state: &SharedServerState, limit: Duration) {
     for entry in state.hub.table.all() {
-        entry.lock().connection.close();
-        entry.wake();
+        entry.close();
     }
     tracing::warn!(
         limit_ms = limit.as_millis(),

@@ -50,6 +50,12 @@ impl ConnectionEntry {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Closes the connection from outside its task.
+    pub(crate) fn close(&self) {
+        self.lock().connection.close();
+        self.wake();
+    }
+
     /// Wakes the task if it is waiting.
     pub(crate) fn wake(&self) {
         let waker = self.lock().waker.take();
