@@ -334,12 +334,12 @@ fn configuration_without_its_log_entry_is_discarded() {
 }
 
 #[test]
-fn new_voter_that_alone_has_the_entry_does_not_block_its_leader() {
+fn new_voters_that_alone_have_the_entry_do_not_block_their_leader() {
     let mut cluster = changeable(2);
     cluster.propose(2, &["a"]);
-    cluster.join(3, &[1, 2]);
+    [3, 4].into_iter().for_each(|id| cluster.join(id, &[1, 2]));
     [1, 2].into_iter().for_each(|id| cluster.hold_disk(id));
-    cluster.reconfigure(2, &members(&[2, 3]));
+    cluster.reconfigure(2, &members(&[2, 3, 4]));
     cluster.advance_time(ms(100));
     while !cluster.knows_next(2) {
         cluster.sync_disk(2, 1);
