@@ -89,7 +89,7 @@ impl LockedServerData {
     }
 
     /// Connects to the other members, to find out whether they run. They are those of the
-    /// configuration file or, if it lists no others, those that the data directory lists.
+    /// configuration file, and those that the data directory lists.
     ///
     /// # Errors
     /// If the certificates or keys for connections between members cannot be used.
@@ -99,16 +99,14 @@ impl LockedServerData {
     ) -> Result<MemberProbeResults, MigrationError> {
         let (listed, me) = (&self.migration.initial, self.migration.me.0.cast_signed());
         let copied = other_members::saved_server_lines(&self.config.storage.data_dir);
-        let membership =
-            other_members::members_to_probe(me, listed, [survivor.stored_membership(), copied]);
-        let tests = Settings::new(self.config.clone(), String::new()).peer_settings().and_then(
-            |settings| {
-                peers::probe_members_once(settings, me, self.engine, &membership)
-                    .map_err(StartError::System)
-            },
-        );
-        let tests = tests.map_err(|error| MigrationError::Configuration(Box::new(error)))?;
-        Ok(MemberProbeResults { membership, tests })
+        let memberships =
+            other_members::memberships_to_probe(me, listed, [survivor.stored_membership(), copied]);
+        let settings = Settings::new(self.config.clone(), String::new());
+        let results = MemberProbeResults::collect(me, memberships, |membership| {
+            peers::probe_members_once(settings.peer_settings()?, me, self.engine, membership)
+                .map_err(StartError::System)
+        });
+        results.map_err(|error| MigrationError::Configuration(Box::new(error)))
     }
 
     /// Checks that this server would be the only voter after [`LockedServerData::force_new_ensemble`].

@@ -5,6 +5,7 @@
 
 use crate::peers::{ProbeResponse, ProbeResult};
 use config::Config;
+use std::collections::BTreeMap;
 use std::path::Path;
 use storage::{StdDisk, write_text};
 use wire::quorum::Membership;
@@ -12,11 +13,28 @@ use wire::quorum::Membership;
 /// The other members of a stopped server's ensemble, as test connections have found them.
 #[derive(Debug)]
 pub struct MemberProbeResults {
-    pub(crate) membership: Membership,
-    pub(crate) tests: Vec<(i64, ProbeResult)>,
+    memberships: Vec<Membership>,
+    tests: BTreeMap<i64, ProbeResult>,
 }
 
 impl MemberProbeResults {
+    /// Probes each membership that has a further server. A server's first result counts.
+    pub(crate) fn collect<E>(
+        me: i64,
+        memberships: Vec<Membership>,
+        probe: impl Fn(&Membership) -> Result<Vec<(i64, ProbeResult)>, E>,
+    ) -> Result<MemberProbeResults, E> {
+        let mut tests = BTreeMap::new();
+        for membership in &memberships {
+            if membership.servers().any(|it| it.id() != me && !tests.contains_key(&it.id())) {
+                for (id, result) in probe(membership)? {
+                    tests.entry(id).or_insert(result);
+                }
+            }
+        }
+        Ok(MemberProbeResults { memberships, tests })
+    }
+
     /// Each member's id, and its state as the rest of a sentence.
     pub fn describe_members(&self) -> impl Iterator<Item = (i64, String)> {
         self.tests.iter().map(|(id, result)| {
@@ -43,13 +61,14 @@ impl MemberProbeResults {
                 |result: &ProbeResult| matches!(result, ProbeResult::Responded(it) if matches(*it));
             self.tests.iter().find(|(_, result)| is_it(result)).map(|(id, _)| id)
         };
-        let closed = self.tests.iter().filter(|(_, result)| *result == ProbeResult::Closed);
+        let closed = self.tests.iter().filter(|(_, result)| **result == ProbeResult::Closed);
         if let Some(id) = first(|it| it.serves) {
             Some(format!(
                 "member {id} is part of a running quorum, and a recovery would create a second \
                  ensemble: start this server normally, or stop all members first"
             ))
-        } else if self.membership.is_quorum(closed.map(|(id, _)| *id)) {
+        } else if self.memberships.iter().any(|it| it.is_quorum(closed.clone().map(|(id, _)| *id)))
+        {
             let text = "a quorum of the members accepts connections, and may be serving: start \
                         this server normally, or stop all members first";
             Some(text.to_owned())
@@ -79,19 +98,23 @@ pub(crate) fn saved_server_lines(data_dir: &Path) -> Option<Membership> {
     Membership::of_text(&std::fs::read(data_dir.join(FILE)).ok()?, true)
 }
 
-/// The members to look for. If the file lists only this server, they are the newest in `stored`.
+/// The memberships whose servers may run: that of the file, then those in `stored`, newest first.
+/// The newest alone is not enough, because it may never have been committed.
 /// Data that was stored under another address is a copy, whose original may well be running.
-pub(crate) fn members_to_probe(
+pub(crate) fn memberships_to_probe(
     me: i64,
     listed: &Membership,
     stored: [Option<Membership>; 2],
-) -> Membership {
-    let is_original = |stored: &Membership| {
-        let own = stored.server(me).zip(listed.server(me));
-        own.is_some_and(|(then, now)| then.has_same_quorum_addresses(now))
-    };
-    let newest = stored.into_iter().flatten().max_by_key(Membership::version);
-    newest.filter(|it| listed.servers().len() == 1 && is_original(it)).unwrap_or(listed.clone())
+) -> Vec<Membership> {
+    let mut memberships: Vec<Membership> = stored.into_iter().flatten().collect();
+    memberships.sort_by_key(Membership::version);
+    let own = memberships.iter().rev().find_map(|it| it.server(me)).zip(listed.server(me));
+    if !own.is_some_and(|(then, now)| then.has_same_quorum_addresses(now)) {
+        memberships.clear();
+    }
+    memberships.push(listed.clone());
+    memberships.reverse();
+    memberships
 }
 
 /// The name of the copy of the server lines, in `dataDir`.
@@ -99,24 +122,39 @@ const FILE: &str = "quorate.servers";
 
 #[cfg(test)]
 mod tests {
-    use super::{MemberProbeResults, Membership, ProbeResponse, ProbeResult, members_to_probe};
+    use super::{MemberProbeResults, Membership, ProbeResponse, ProbeResult, memberships_to_probe};
+
+    /// The ids of the servers that member 1 probes.
+    fn probed(listed: &str, stored: [&str; 2]) -> Vec<i64> {
+        let parse = |lines: &str| Membership::of_text(lines.as_bytes(), true).unwrap();
+        let memberships = memberships_to_probe(1, &parse(listed), stored.map(parse).map(Some));
+        let results = MemberProbeResults::collect(1, memberships, |membership| {
+            let others = membership.servers().filter(|server| server.id() != 1);
+            Ok::<_, ()>(others.map(|server| (server.id(), ProbeResult::Closed)).collect())
+        });
+        results.unwrap().describe_members().map(|(id, _)| id).collect()
+    }
+
+    const THREE: &str = "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2";
 
     #[test]
-    fn the_stored_members_replace_a_single_line_unless_the_data_is_a_copy() {
-        let parse = |lines: &str| Membership::of_text(lines.as_bytes(), true).unwrap();
-        let stored = parse("server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2");
-        let count = |lines| {
-            members_to_probe(1, &parse(lines), [None, Some(stored.clone())]).voters().count()
-        };
-        assert_eq!(count("server.1=a:1:2"), 3);
-        assert_eq!(count("server.1=elsewhere:1:2"), 1);
-        assert_eq!(count("server.1=a:1:2\nserver.4=d:1:2"), 2);
+    fn the_stored_members_are_probed_unless_the_data_is_a_copy() {
+        assert_eq!(probed("server.1=a:1:2", [THREE, THREE]), [2, 3]);
+        assert_eq!(probed("server.1=elsewhere:1:2", [THREE, THREE]), [0; 0]);
+        assert_eq!(probed("server.1=a:1:2\nserver.4=d:1:2:observer", [THREE, THREE]), [2, 3, 4]);
+    }
+
+    #[test]
+    fn both_sides_of_an_interrupted_reconfiguration_are_probed() {
+        for kept in ["server.1=a:1:2", "server.2=b:1:2"] {
+            let pending = format!("{kept}\nserver.4=d:1:2\nversion=5");
+            assert_eq!(probed("server.1=a:1:2", [&pending, THREE]), [2, 3, 4], "{kept}");
+        }
     }
 
     fn objection(second: ProbeResult, third: ProbeResult) -> String {
-        let lines = b"server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\n";
-        let membership = Membership::of_text(lines, true).unwrap();
-        let others = MemberProbeResults { membership, tests: vec![(2, second), (3, third)] };
+        let memberships = vec![Membership::of_text(THREE.as_bytes(), true).unwrap()];
+        let others = MemberProbeResults { memberships, tests: [(2, second), (3, third)].into() };
         others.reason_not_to_recover().unwrap_or_default()
     }
 
