@@ -139,6 +139,12 @@ impl Replica {
         self.stall_monitor.warning.take()
     }
 
+    /// Whether this member stays out of the ring, and its last fsync was slow.
+    #[must_use]
+    pub fn is_withdrawn_for_slow_disk(&self) -> bool {
+        self.stall_monitor.is_withdrawn() && self.stall_monitor.was_sync_slow
+    }
+
     /// Withdraws from the ring or returns to it if necessary, and announces this member's
     /// condition. Runs with each heartbeat.
     pub(super) fn update_own_health(&mut self, now: Time, out: &mut Vec<Output>) {

@@ -42,6 +42,12 @@ impl<S: SharedTreeAccess> Member<S> {
         self.engine.replica().is_some_and(|replica| !replica.is_ring_operational())
     }
 
+    /// Whether the engine is Totem, and stays out of the ring because of a slow disk.
+    #[must_use]
+    pub fn is_withdrawn_for_slow_disk(&self) -> bool {
+        self.engine.replica().is_some_and(|replica| replica.is_withdrawn_for_slow_disk())
+    }
+
     /// When a heartbeat last arrived from the leader or, on a leader, from a follower. Zero if
     /// there was none, or if the engine has no leader.
     #[must_use]

@@ -17,8 +17,10 @@ impl MemberDriver {
     pub(super) fn publish_if_due(&mut self, now: Time) {
         if now.since(self.published_at) >= PUBLISH_EVERY {
             self.record_ensemble_contact();
+            let is_slow = self.member.disk_lag(now) > self.run_ahead.time / 5
+                || self.member.is_withdrawn_for_slow_disk();
             // A diskless observer has no disk to blame, and no test sync that would clear the alarm.
-            if !self.is_diskless && self.member.disk_lag(now) > self.run_ahead.time / 5 {
+            if is_slow && !self.is_diskless {
                 self.published.report_slow_disk();
             }
             self.published_at = now;

@@ -132,6 +132,20 @@ fn a_totem_member_sends_its_clients_elsewhere_during_a_stall() -> Result<()> {
     all_have(&ensemble, &["/after".to_owned()])
 }
 
+/// Its disk never lags, because the ring waits for it.
+#[test]
+fn a_totem_member_that_withdraws_raises_the_alarm() -> Result<()> {
+    let (mut ensemble, slow) = three(&ServerKind::TOTEM)?;
+    fs::write(slow_flag(&ensemble, slow), "")?;
+    wait_until("a session", || Client::open(ensemble.address((slow + 1) % 3)).map(|_| true))?;
+    ensemble.wait_for_log(slow, "leaves the ring")?;
+    ensemble.wait_for_log(slow, "disk_slow")?;
+
+    fs::remove_file(slow_flag(&ensemble, slow))?;
+    ensemble.wait_for_log(slow, "alarm cleared")?;
+    ensemble.wait_until_all_serve().map(drop)
+}
+
 /// `can-stop` relies on the alarm.
 #[test]
 fn the_alarm_stays_raised_without_writes_until_the_disk_recovers() -> Result<()> {
