@@ -93,6 +93,14 @@ pub enum OperatorNotice {
         /// The value of the limit.
         max: u64,
     },
+    /// An elected leader cannot complete a reconfiguration, because too many of the new voters are
+    /// down or ahead of it.
+    ReconfigurationStalled {
+        /// The ids of the voters before the change.
+        old: String,
+        /// The ids of the voters after the change.
+        new: String,
+    },
 }
 
 impl OperatorNotice {
@@ -109,6 +117,7 @@ impl OperatorNotice {
             | OperatorNotice::MembersDiffer { .. }
             | OperatorNotice::DiskBehind { .. }
             | OperatorNotice::SlowLeaderDisk
+            | OperatorNotice::ReconfigurationStalled { .. }
             | OperatorNotice::WriteRefused { .. } => Level::Warn,
         }
     }
@@ -154,6 +163,11 @@ impl OperatorNotice {
                  lead"
             }
             OperatorNotice::WriteRefused { .. } => "a write exceeds a limit",
+            OperatorNotice::ReconfigurationStalled { .. } => {
+                "an interrupted reconfig leaves the ensemble without a leader. Start all old and new \
+                 voters; if this still repeats, see \"Dynamic reconfiguration\" in \
+                 docs/operating/ensembles.md"
+            }
         }
     }
 
@@ -181,6 +195,9 @@ impl OperatorNotice {
             }
             OperatorNotice::WriteRefused { session, limit, max, .. } => {
                 write!(f, " session={session} limit={limit} max={max}")
+            }
+            OperatorNotice::ReconfigurationStalled { old, new } => {
+                write!(f, " old_voters={old} new_voters={new}")
             }
         }
     }

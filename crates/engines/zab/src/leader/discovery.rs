@@ -11,12 +11,12 @@ use super::{LeaderPhase, LeaderState, StepDownReason};
 use crate::core::{CommonMemberState, NOT_INITIALISED, emit_event, epoch_start_zxid};
 use crate::ensemble::to_node_id;
 use crate::founding::{EMPTY_HISTORY_RANK, history_conflict_reason};
-use crate::state::PeerHistoryReport;
+use crate::state::{PeerHistoryReport, join_ids};
 use base::{NodeId, Time};
 use broadcast::{LinkId, Output};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use trace::EnsembleEvent as Event;
+use trace::{EnsembleEvent as Event, OperatorNotice};
 use wire::quorum::{Packet, PacketKind, decode_epoch_ack};
 
 impl LeaderState {
@@ -247,6 +247,22 @@ impl LeaderState {
         self.phase = LeaderPhase::Synchronization(state.set_current_epoch(self.epoch, out));
         self.start_phase_timeout(state, now);
         self.synchronize_all(state, out);
+    }
+
+    /// Tells the operator if discovery has failed only for want of the next configuration's voters.
+    pub(super) fn warn_if_reconfiguration_blocks(
+        &self,
+        state: &CommonMemberState,
+        out: &mut Vec<Output>,
+    ) {
+        if let Some(next) = state.ensemble.pending_configuration()
+            && matches!(self.phase, LeaderPhase::Promising(_))
+            && state.ensemble.is_committed_quorum(&self.promised)
+            && !state.ensemble.is_configured_quorum(&self.promised)
+        {
+            let (old, new) = (join_ids(state.ensemble.committed.voters()), join_ids(next.voters()));
+            emit_event(Event::Notice(OperatorNotice::ReconfigurationStalled { old, new }), out);
+        }
     }
 
     /// Starts the timeout of the next phase. Learners that were only waiting for this leader get

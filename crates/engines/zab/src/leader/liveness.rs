@@ -33,6 +33,7 @@ impl LeaderState {
         }
         if self.phase != LeaderPhase::Broadcast && self.phase_deadline <= now {
             self.learners.values().for_each(|learner| learner.warn_if_sync_timed_out(state, out));
+            self.warn_if_reconfiguration_blocks(state, out);
             return Err(match self.phase {
                 LeaderPhase::Discovery => "no quorum connected in time".to_owned(),
                 LeaderPhase::Promising(_) => "no quorum promised the epoch in time".to_owned(),

@@ -106,6 +106,7 @@ fn new_voters_keep_an_entry_that_their_quorum_may_have_committed() {
     [1, 2].into_iter().for_each(|id| cluster.restart(id));
     cluster.advance_time(ms(60_000));
     assert_eq!(cluster.leader(), None);
+    assert!(cluster.count(2, "an interrupted reconfig") > 0);
     cluster.start_and_elect(&[3]);
     cluster.run_until_stable();
     (1..=5).for_each(|id| assert_eq!(cluster.applied_items(id)[1..], ["in flight"], "member {id}"));
