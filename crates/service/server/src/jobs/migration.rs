@@ -99,10 +99,9 @@ impl LockedServerData {
     ) -> Result<MemberProbeResults, MigrationError> {
         let (listed, me) = (&self.migration.initial, self.migration.me.0.cast_signed());
         let copied = other_members::saved_server_lines(&self.config.storage.data_dir);
-        let memberships =
-            other_members::memberships_to_probe(me, listed, [survivor.stored_membership(), copied]);
+        let stored = survivor.stored_membership().into_iter().chain(copied).collect();
         let settings = Settings::new(self.config.clone(), String::new());
-        let results = MemberProbeResults::collect(me, memberships, |membership| {
+        let results = MemberProbeResults::collect(me, listed, stored, |membership| {
             peers::probe_members_once(settings.peer_settings()?, me, self.engine, membership)
                 .map_err(StartError::System)
         });

@@ -115,7 +115,7 @@ pub(super) fn set_socket_options(stream: &TcpStream, settings: &PeerSettings) ->
 }
 
 /// Tries all addresses, and returns the first connection that is established, with its address.
-async fn connect_any<'a>(
+pub(super) async fn connect_any<'a>(
     resolver: &Arc<Resolver>,
     to: &'a Addresses,
 ) -> Result<(TcpStream, &'a str), String> {

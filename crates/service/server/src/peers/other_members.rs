@@ -5,25 +5,36 @@
 
 use crate::peers::{ProbeResponse, ProbeResult};
 use config::Config;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::Path;
 use storage::{StdDisk, write_text};
-use wire::quorum::Membership;
+use wire::quorum::{Membership, ServerSpec};
 
 /// The other members of a stopped server's ensemble, as test connections have found them.
 #[derive(Debug)]
 pub struct MemberProbeResults {
     memberships: Vec<Membership>,
     tests: BTreeMap<i64, ProbeResult>,
+    /// The stored members that were not contacted, because the data seems to be a copy.
+    skipped: BTreeSet<i64>,
 }
 
 impl MemberProbeResults {
-    /// Probes each membership that has a further server. A server's first result counts.
+    /// Probes the servers in the file, and then further ones in `stored`.
+    /// A server's first result counts.
     pub(crate) fn collect<E>(
         me: i64,
-        memberships: Vec<Membership>,
+        listed: &Membership,
+        stored: Vec<Membership>,
         probe: impl Fn(&Membership) -> Result<Vec<(i64, ProbeResult)>, E>,
     ) -> Result<MemberProbeResults, E> {
+        let mut skipped: BTreeSet<i64> =
+            stored.iter().flat_map(Membership::servers).map(ServerSpec::id).collect();
+        let mut memberships = vec![listed.clone()];
+        if let Some(own) = listed.server(me) {
+            memberships.extend(own_memberships(own, stored));
+        }
         let mut tests = BTreeMap::new();
         for membership in &memberships {
             if membership.servers().any(|it| it.id() != me && !tests.contains_key(&it.id())) {
@@ -32,12 +43,13 @@ impl MemberProbeResults {
                 }
             }
         }
-        Ok(MemberProbeResults { memberships, tests })
+        skipped.retain(|id| *id != me && !tests.contains_key(id));
+        Ok(MemberProbeResults { memberships, tests, skipped })
     }
 
     /// Each member's id, and its state as the rest of a sentence.
     pub fn describe_members(&self) -> impl Iterator<Item = (i64, String)> {
-        self.tests.iter().map(|(id, result)| {
+        let tested = self.tests.iter().map(|(id, result)| {
             let state = match result {
                 ProbeResult::Responded(ProbeResponse { serves: true, .. }) => "is part of a quorum",
                 ProbeResult::Responded(ProbeResponse { has_data: true, .. }) => {
@@ -50,7 +62,8 @@ impl MemberProbeResults {
                 }
             };
             (*id, state.to_owned())
-        })
+        });
+        tested.chain(self.skipped.iter().map(|id| (*id, SKIPPED_TEXT.to_owned())))
     }
 
     /// Why no new ensemble may be started now, and what to do.
@@ -98,63 +111,84 @@ pub(crate) fn saved_server_lines(data_dir: &Path) -> Option<Membership> {
     Membership::of_text(&std::fs::read(data_dir.join(FILE)).ok()?, true)
 }
 
-/// The memberships whose servers may run: that of the file, then those in `stored`, newest first.
-/// The newest alone is not enough, because it may never have been committed.
-/// Data that was stored under another address is a copy, whose original may well be running.
-pub(crate) fn memberships_to_probe(
-    me: i64,
-    listed: &Membership,
-    stored: [Option<Membership>; 2],
-) -> Vec<Membership> {
-    let mut memberships: Vec<Membership> = stored.into_iter().flatten().collect();
-    memberships.sort_by_key(Membership::version);
-    let own = memberships.iter().rev().find_map(|it| it.server(me)).zip(listed.server(me));
-    if !own.is_some_and(|(then, now)| then.has_same_quorum_addresses(now)) {
-        memberships.clear();
+/// The stored memberships whose servers may run, newest first. The newest alone is not enough,
+/// because it may never have been committed. One that gives this member another address has come
+/// with a copy of the data, whose original may well be running.
+fn own_memberships(own: &ServerSpec, mut stored: Vec<Membership>) -> Vec<Membership> {
+    stored.retain(|it| it.server(own.id()).is_none_or(|then| is_same_server(then, own)));
+    if stored.iter().all(|it| it.server(own.id()).is_none()) {
+        return Vec::new();
     }
-    memberships.push(listed.clone());
-    memberships.reverse();
-    memberships
+    stored.sort_by_key(Membership::version);
+    stored.reverse();
+    stored
 }
 
+/// Whether two server lines name the same quorum port, however they spell the host.
+fn is_same_server(one: &ServerSpec, other: &ServerSpec) -> bool {
+    let resolve = |server: &ServerSpec| -> BTreeSet<SocketAddr> {
+        let names = server.addresses().iter().map(|it| it.quorum().to_string());
+        names.filter_map(|name| name.to_socket_addrs().ok()).flatten().collect()
+    };
+    one.has_same_quorum_addresses(other) || !resolve(one).is_disjoint(&resolve(other))
+}
+
+const SKIPPED_TEXT: &str = "may be running: it was not contacted, because this server's address has \
+                            changed, as in a test copy";
 /// The name of the copy of the server lines, in `dataDir`.
 const FILE: &str = "quorate.servers";
 
 #[cfg(test)]
 mod tests {
-    use super::{MemberProbeResults, Membership, ProbeResponse, ProbeResult, memberships_to_probe};
+    use super::{MemberProbeResults, Membership, ProbeResponse, ProbeResult};
 
     /// The ids of the servers that member 1 probes.
     fn probed(listed: &str, stored: [&str; 2]) -> Vec<i64> {
         let parse = |lines: &str| Membership::of_text(lines.as_bytes(), true).unwrap();
-        let memberships = memberships_to_probe(1, &parse(listed), stored.map(parse).map(Some));
-        let results = MemberProbeResults::collect(1, memberships, |membership| {
+        let (listed, stored) = (parse(listed), stored.map(parse).into());
+        let results = MemberProbeResults::collect(1, &listed, stored, |membership| {
             let others = membership.servers().filter(|server| server.id() != 1);
             Ok::<_, ()>(others.map(|server| (server.id(), ProbeResult::Closed)).collect())
         });
-        results.unwrap().describe_members().map(|(id, _)| id).collect()
+        let results = results.unwrap();
+        assert_eq!(
+            results.describe_members().filter(|(id, _)| *id == 3).count(),
+            1,
+            "probed or not"
+        );
+        results.tests.into_keys().collect()
     }
 
-    const THREE: &str = "server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2";
+    const THREE: &str = "server.1=127.0.0.1:1:2\nserver.2=b:1:2\nserver.3=c:1:2";
 
     #[test]
     fn the_stored_members_are_probed_unless_the_data_is_a_copy() {
-        assert_eq!(probed("server.1=a:1:2", [THREE, THREE]), [2, 3]);
-        assert_eq!(probed("server.1=elsewhere:1:2", [THREE, THREE]), [0; 0]);
-        assert_eq!(probed("server.1=a:1:2\nserver.4=d:1:2:observer", [THREE, THREE]), [2, 3, 4]);
+        assert_eq!(probed("server.1=127.0.0.1:1:2", [THREE, THREE]), [2, 3]);
+        assert_eq!(probed("server.1=127.0.0.2:1:2", [THREE, THREE]), [0; 0]);
+        assert_eq!(probed("server.1=localhost:1:2", [THREE, THREE]), [2, 3]);
+        let recovered_copy = "server.1=127.0.0.2:1:2\nversion=5";
+        assert_eq!(probed(recovered_copy, [recovered_copy, THREE]), [0; 0]);
+        assert_eq!(
+            probed("server.1=127.0.0.1:1:2\nserver.4=d:1:2:observer", [THREE, THREE]),
+            [2, 3, 4]
+        );
     }
 
     #[test]
     fn both_sides_of_an_interrupted_reconfiguration_are_probed() {
-        for kept in ["server.1=a:1:2", "server.2=b:1:2"] {
+        for kept in ["server.1=127.0.0.1:1:2", "server.2=b:1:2"] {
             let pending = format!("{kept}\nserver.4=d:1:2\nversion=5");
-            assert_eq!(probed("server.1=a:1:2", [&pending, THREE]), [2, 3, 4], "{kept}");
+            assert_eq!(probed("server.1=127.0.0.1:1:2", [&pending, THREE]), [2, 3, 4], "{kept}");
         }
     }
 
     fn objection(second: ProbeResult, third: ProbeResult) -> String {
         let memberships = vec![Membership::of_text(THREE.as_bytes(), true).unwrap()];
-        let others = MemberProbeResults { memberships, tests: [(2, second), (3, third)].into() };
+        let others = MemberProbeResults {
+            memberships,
+            tests: [(2, second), (3, third)].into(),
+            skipped: [].into(),
+        };
         others.reason_not_to_recover().unwrap_or_default()
     }
 

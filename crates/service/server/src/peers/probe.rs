@@ -33,6 +33,7 @@ pub(crate) struct ProbeResponse {
 pub(crate) enum ProbeResult {
     Responded(ProbeResponse),
     /// The port accepted the connection and closed it, as ZooKeeper and earlier releases do.
+    /// Before a recovery, a port that accepts it and stays silent has this result too.
     Closed,
     Failed(String),
 }
@@ -46,6 +47,8 @@ pub(crate) struct ProbeTarget {
     skips_quorum_port: bool,
     /// The timeout for each port.
     time_max: Duration,
+    /// Whether a port that accepts a connection and stays silent counts as [`ProbeResult::Closed`].
+    tolerates_silence: bool,
 }
 
 impl ProbeResponse {
@@ -69,17 +72,19 @@ impl ProbeTarget {
             engine,
             skips_quorum_port: leader == Some(server.id()),
             time_max: TIME_MAX,
+            tolerates_silence: false,
         }
     }
 
     /// For finding out whether the member runs at all. That needs only its first port, and a slow
-    /// member must not pass for a stopped one.
+    /// or paused member must not pass for a stopped one.
     pub(super) fn for_recovery(server: &ServerSpec, engine: EngineKind) -> ProbeTarget {
         ProbeTarget {
             server: server.clone(),
             engine,
             skips_quorum_port: true,
             time_max: RECOVERY_TIME_MAX,
+            tolerates_silence: true,
         }
     }
 
@@ -101,10 +106,16 @@ impl ProbeTarget {
             }
             Ok((remote, result))
         };
-        match timeout(self.time_max, test)
-            .await
-            .unwrap_or_else(|_| Err(self.timeout_message(&ports.join(", "))))
-        {
+        let Ok(tested) = timeout(self.time_max, test).await else {
+            if self.tolerates_silence
+                && let Ok(Ok(_)) =
+                    timeout(TIME_MAX, dial::connect_any(&home.resolver, &ports)).await
+            {
+                return ProbeResult::Closed;
+            }
+            return ProbeResult::Failed(self.timeout_message(&ports.join(", ")));
+        };
+        match tested {
             Ok((remote, result)) if is_zab && !self.skips_quorum_port => {
                 self.reach_quorum_port(remote).await.map_or_else(ProbeResult::Failed, |()| result)
             }
