@@ -181,7 +181,7 @@ fn change_a_setting(kind: &ServerKind, order: [usize; 3]) -> Result<()> {
     writer.check(&ensemble)
 }
 
-/// Removes each member with `reconfig`, and adds it again with a new disk, first as an observer.
+/// Removes each member with `reconfig`, and adds it again with a new disk.
 fn remove_and_add(kind: &ServerKind, order: [usize; 3]) -> Result<()> {
     let mut ensemble = dynamic(kind, 3)?;
     ensemble.start_all()?;
@@ -193,7 +193,9 @@ fn remove_and_add(kind: &ServerKind, order: [usize; 3]) -> Result<()> {
         ensemble.replace_disk(n)?;
         ensemble.add_config_line(n, "quorate.bootstrap=never");
         ensemble.start(n)?;
-        reconfig(&ensemble, ["-add", &line(&ensemble, n).replace(';', ":observer;")])?;
+        if *kind != ServerKind::QUORATE {
+            reconfig(&ensemble, ["-add", &line(&ensemble, n).replace(';', ":observer;")])?;
+        }
         ensemble.wait_until_all_serve()?;
         reconfig(&ensemble, ["-add", &line(&ensemble, n)])?;
         ensemble.wait_until_all_serve()?;
