@@ -422,3 +422,16 @@ fn member_demoted_while_down_rejoins_as_an_observer() {
     assert_eq!((cluster.status(1).role, cluster.status(1).serving), (PeerState::Observing, true));
     assert_eq!(cluster.applied_items(1)[1..], ["a"]);
 }
+
+/// The two observers are a quorum of the next configuration, so discovery cannot do without them.
+#[test]
+fn observers_unaware_of_their_promotion_count_in_discovery() {
+    let mut cluster = Cluster::elected_with(2, 2, |setup| setup.reconfig = true);
+    cluster.hold(1, 2, QUORUM);
+    cluster.reconfigure(2, &members(&[2, 3, 4]));
+    [1, 2].into_iter().for_each(|id| cluster.crash(id));
+    cluster.heal();
+    cluster.start_and_elect(&[1, 2]);
+    assert_eq!(cluster.count(2, "leading: a quorum has this member's history epoch=0x2"), 1);
+    (1..=4).for_each(|id| assert_eq!(cluster.version(id), z(1, 1), "member {id}"));
+}
