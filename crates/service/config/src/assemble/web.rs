@@ -26,7 +26,7 @@ pub(super) fn build_http(settings: &mut ResolvedSettings) -> HttpConfig {
 /// Builds the admin server's settings; `None` if it is disabled. ZooKeeper 3.9 starts the admin
 /// server on all addresses by default, and 3.10 does not. In Quorate, `admin.enableServer` decides.
 /// If that key is not set, setting any other supported `admin.*` key enables the server.
-fn build_admin_server(settings: &ResolvedSettings) -> Option<AdminServerConfig> {
+fn build_admin_server(settings: &mut ResolvedSettings) -> Option<AdminServerConfig> {
     let is_set = |name: &str| settings.setting(name).is_some();
     let asks = |key: &KeyDefinition| key.disposition == KeySupport::Honoured && is_set(key.name);
     let runs = match is_set(ADMIN_SERVER) {
@@ -41,6 +41,9 @@ fn build_admin_server(settings: &ResolvedSettings) -> Option<AdminServerConfig> 
         (false, true) => HttpTlsMode::Optional,
         (false, false) => HttpTlsMode::Off,
     };
+    if mode == HttpTlsMode::Off {
+        warn_of_unused_client_auth(settings, "admin.needClientAuth", "admin.forceHttps");
+    }
     Some(AdminServerConfig {
         address: settings.text("admin.serverAddress").unwrap_or_default(),
         port: port_setting(settings, "admin.serverPort").unwrap_or_default(),
@@ -67,6 +70,10 @@ fn build_metrics_server(settings: &mut ResolvedSettings) -> Option<MetricsServer
     }
     let https = port_setting(settings, "metricsProvider.httpsPort");
     let http = port_setting(settings, "metricsProvider.httpPort");
+    if https.is_none() {
+        let key = "metricsProvider.ssl.need.client.auth";
+        warn_of_unused_client_auth(settings, key, "metricsProvider.httpsPort");
+    }
     Some(MetricsServerConfig {
         address: settings.text("metricsProvider.httpHost").unwrap_or_default(),
         http: http.or(https.is_none().then_some(HTTP_PORT_DEFAULT)),
@@ -77,6 +84,15 @@ fn build_metrics_server(settings: &mut ResolvedSettings) -> Option<MetricsServer
         ),
         certificates: prometheus_tls_endpoint(settings),
     })
+}
+
+/// Warns if `key` asks for client certificates on a port without TLS.
+fn warn_of_unused_client_auth(settings: &mut ResolvedSettings, key: &'static str, tls_key: &str) {
+    if settings.setting(key).is_some() && settings.bool(key) {
+        let text =
+            format!("{key}: has no effect, because the port does not use TLS; set {tls_key}");
+        settings.warn_key(key, text);
+    }
 }
 
 /// Returns the certificates of the Prometheus port. Changed files are reloaded, as in Jetty.

@@ -56,6 +56,7 @@ fn base(key: &KeyDefinition, line: &str) -> Vec<u8> {
         name if name.starts_with("quorate.totem.") => &format!("{MULTICAST}{SERVERS}"),
         "sslQuorum" | "portUnification" => PEER_TLS,
         _ if is_of_ensembles(key) => SERVERS,
+        "admin.needClientAuth" => "admin.forceHttps=true\n",
         "metricsProvider.className" => "",
         "metricsProvider.ssl.want.client.auth" => METRICS_THAT_WANT,
         name if name.starts_with("metricsProvider.ssl.") && !name.ends_with(".location") => {
@@ -87,7 +88,7 @@ const SERVERS: &str = "initLimit=10\nsyncLimit=5\nserver.1=a:1:2\nserver.2=b:1:2
 const MULTICAST: &str =
     "engine=totem\nquorate.totem.transport=udp\nquorate.totem.group=239.192.0.1:2889\n";
 /// Prerequisite lines for the samples: the metrics provider and, below, the TLS stores.
-const METRICS: &str = "metricsProvider.className=\
+pub(super) const METRICS: &str = "metricsProvider.className=\
     org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider\n";
 const METRICS_STORES: &str = "metricsProvider.className=\
     org.apache.zookeeper.metrics.prometheus.PrometheusMetricsProvider\n\

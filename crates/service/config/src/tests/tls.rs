@@ -133,3 +133,20 @@ fn reverse_lookups_are_on_between_members_only() {
     let tls = load("clientPort=1").unwrap().config.tls;
     assert!(tls.servers.options.reverse_lookup && !tls.clients.options.reverse_lookup);
 }
+
+#[test]
+fn client_certificates_on_a_plain_http_port_cause_a_warning() {
+    for (key, tls) in [
+        ("admin.needClientAuth", "admin.forceHttps=true"),
+        ("metricsProvider.ssl.need.client.auth", "metricsProvider.httpsPort=7001"),
+    ] {
+        let warns = |lines: &str| {
+            let loaded = load_lines(&format!("{}{lines}\n", dispositions::METRICS)).unwrap();
+            loaded.warnings.iter().any(|it| it.text.starts_with(&format!("{key}: has no effect")))
+        };
+        assert!(warns(&format!("{key}=true")), "{key}");
+        for lines in ["", &format!("{key}=false"), &format!("{key}=true\n{tls}")] {
+            assert!(!warns(lines), "{lines}");
+        }
+    }
+}
