@@ -28,7 +28,7 @@ pub(crate) struct Arguments {
     /// Do not ask for confirmation
     #[arg(long, conflicts_with = "check")]
     yes: bool,
-    /// Dry run: print the state of this server's data, and change nothing
+    /// Dry run: print the state of this server's data, and leave the data unchanged
     #[arg(long)]
     check: bool,
     /// The rank that --check has printed on another survivor; may be repeated
@@ -43,7 +43,8 @@ aside before they start again. This server's old data is kept in version-2.moved
 from a lost quorum\" in docs/operating/ensembles.md.
 
 Exit codes: 0 done, 1 failure, refusal or no confirmation, 2 bad arguments or configuration, 3 the
-server is running, or its data directory cannot be used";
+server is running, or its data directory cannot be used. --check reports running members, but does
+not fail because of them";
 
 /// Runs the command; results go to stdout, errors to stderr.
 pub(crate) fn run(arguments: &Arguments) -> ExitCode {
@@ -120,6 +121,11 @@ fn print_other_members(
     own: &SurvivorLogPosition,
     ranks: &[SurvivorLogPosition],
 ) {
+    if others.describe_members().next().is_none() {
+        println!(
+            "No other member is known, so none was contacted: make sure that all are stopped."
+        );
+    }
     for (id, state) in others.describe_members() {
         let given = ranks.iter().filter(|rank| rank.member().0.cast_signed() == id);
         let data = match given.filter_map(|rank| rank.compare(own)).max() {

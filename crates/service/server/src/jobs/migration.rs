@@ -99,6 +99,10 @@ impl LockedServerData {
     ) -> Result<MemberProbeResults, MigrationError> {
         let (listed, me) = (&self.migration.initial, self.migration.me.0.cast_signed());
         let copied = other_members::saved_server_lines(&self.config.storage.data_dir);
+        if copied.is_none() {
+            // ZooKeeper and earlier releases leave no copy, and the operator edits the file next.
+            other_members::save_server_lines(&self.config);
+        }
         let stored = survivor.stored_membership().into_iter().chain(copied).collect();
         let settings = Settings::new(self.config.clone(), String::new());
         let results = MemberProbeResults::collect(me, listed, stored, |membership| {

@@ -57,6 +57,9 @@ impl MemberProbeResults {
                 }
                 ProbeResult::Responded(_) => "runs, but knows of no committed write",
                 ProbeResult::Closed => "accepts connections, but does not report its state",
+                ProbeResult::FailedOnOpenPort(reason) => {
+                    return (*id, format!("accepts connections, but the test failed ({reason})"));
+                }
                 ProbeResult::Failed(reason) => {
                     return (*id, format!("is not reachable ({reason})"));
                 }
@@ -74,14 +77,15 @@ impl MemberProbeResults {
                 |result: &ProbeResult| matches!(result, ProbeResult::Responded(it) if matches(*it));
             self.tests.iter().find(|(_, result)| is_it(result)).map(|(id, _)| id)
         };
-        let closed = self.tests.iter().filter(|(_, result)| **result == ProbeResult::Closed);
+        let open = self.tests.iter().filter(|(_, result)| {
+            matches!(result, ProbeResult::Closed | ProbeResult::FailedOnOpenPort(_))
+        });
         if let Some(id) = first(|it| it.serves) {
             Some(format!(
                 "member {id} is part of a running quorum, and a recovery would create a second \
                  ensemble: start this server normally, or stop all members first"
             ))
-        } else if self.memberships.iter().any(|it| it.is_quorum(closed.clone().map(|(id, _)| *id)))
-        {
+        } else if self.memberships.iter().any(|it| it.is_quorum(open.clone().map(|(id, _)| *id))) {
             let text = "a quorum of the members accepts connections, and may be serving: start \
                         this server normally, or stop all members first";
             Some(text.to_owned())
@@ -201,6 +205,8 @@ mod tests {
         assert_eq!(objection(runs(false, false), runs(false, false)), "");
         assert_eq!(objection(ProbeResult::Closed, down()), "");
         assert!(objection(ProbeResult::Closed, ProbeResult::Closed).starts_with("a quorum"));
+        let rejects = ProbeResult::FailedOnOpenPort("expired certificate".to_owned());
+        assert!(objection(rejects.clone(), rejects).starts_with("a quorum"));
         assert!(objection(down(), runs(true, true)).starts_with("member 3 is part of"));
         assert!(objection(runs(false, true), down()).starts_with("member 2 is running"));
     }

@@ -33,8 +33,10 @@ pub(crate) struct ProbeResponse {
 pub(crate) enum ProbeResult {
     Responded(ProbeResponse),
     /// The port accepted the connection and closed it, as ZooKeeper and earlier releases do.
-    /// Before a recovery, a port that accepts it and stays silent has this result too.
     Closed,
+    /// The test failed, but the port accepts connections. The member may be paused, or may reject
+    /// this server's credentials. Only a test before a recovery tells this from `Failed`.
+    FailedOnOpenPort(String),
     Failed(String),
 }
 
@@ -47,8 +49,8 @@ pub(crate) struct ProbeTarget {
     skips_quorum_port: bool,
     /// The timeout for each port.
     time_max: Duration,
-    /// Whether a port that accepts a connection and stays silent counts as [`ProbeResult::Closed`].
-    tolerates_silence: bool,
+    /// Whether to check after a failure if the port accepts connections.
+    detects_open_port: bool,
 }
 
 impl ProbeResponse {
@@ -72,19 +74,19 @@ impl ProbeTarget {
             engine,
             skips_quorum_port: leader == Some(server.id()),
             time_max: TIME_MAX,
-            tolerates_silence: false,
+            detects_open_port: false,
         }
     }
 
-    /// For finding out whether the member runs at all. That needs only its first port, and a slow
-    /// or paused member must not pass for a stopped one.
+    /// For finding out whether the member runs at all. That needs only its first port, and a member
+    /// that fails the test must not pass for a stopped one.
     pub(super) fn for_recovery(server: &ServerSpec, engine: EngineKind) -> ProbeTarget {
         ProbeTarget {
             server: server.clone(),
             engine,
             skips_quorum_port: true,
             time_max: RECOVERY_TIME_MAX,
-            tolerates_silence: true,
+            detects_open_port: true,
         }
     }
 
@@ -106,20 +108,16 @@ impl ProbeTarget {
             }
             Ok((remote, result))
         };
-        let Ok(tested) = timeout(self.time_max, test).await else {
-            if self.tolerates_silence
-                && let Ok(Ok(_)) =
-                    timeout(TIME_MAX, dial::connect_any(&home.resolver, &ports)).await
-            {
-                return ProbeResult::Closed;
-            }
-            return ProbeResult::Failed(self.timeout_message(&ports.join(", ")));
-        };
+        let tested = timeout(self.time_max, test).await;
+        let tested = tested.unwrap_or_else(|_| Err(self.timeout_message(&ports.join(", "))));
         match tested {
             Ok((remote, result)) if is_zab && !self.skips_quorum_port => {
                 self.reach_quorum_port(remote).await.map_or_else(ProbeResult::Failed, |()| result)
             }
             Ok((_, result)) => result,
+            Err(reason) if self.detects_open_port && accepts_connections(home, &ports).await => {
+                ProbeResult::FailedOnOpenPort(reason)
+            }
             Err(reason) => ProbeResult::Failed(reason),
         }
     }
@@ -141,6 +139,10 @@ impl ProbeTarget {
             Err(_) => Err(self.timeout_message(&port.to_string())),
         }
     }
+}
+
+async fn accepts_connections(home: &LinkContext, ports: &Addresses) -> bool {
+    matches!(timeout(TIME_MAX, dial::connect_any(&home.resolver, ports)).await, Ok(Ok(_)))
 }
 
 /// Returns the address that accepted the connection, and the response.

@@ -81,7 +81,9 @@ impl PeerProbeState {
             ProbeResult::Closed => {
                 (true, Some("the connection closed without a response".to_owned()))
             }
-            ProbeResult::Failed(reason) => (false, Some(reason.clone())),
+            ProbeResult::Failed(reason) | ProbeResult::FailedOnOpenPort(reason) => {
+                (false, Some(reason.clone()))
+            }
         };
         Some(PeerProbeResult { to, age_ms: millis(began.elapsed()), is_open, error })
     }

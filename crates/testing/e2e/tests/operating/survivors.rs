@@ -59,6 +59,28 @@ fn a_running_quorum_prevents_a_recovery(kind: &ServerKind) -> Result<()> {
     ensemble.check_all_have_znodes(&["/a", "/b"])
 }
 
+/// ZooKeeper and earlier releases leave no copy of the server lines.
+#[test]
+fn a_check_remembers_the_members_that_are_then_removed_from_the_file() -> Result<()> {
+    let mut ensemble = started(&ServerKind::QUORATE)?;
+    ensemble.check_all_have_znodes(&["/a"])?;
+    ensemble.stop(0)?;
+    write(&ensemble, 1, "/b")?;
+    for file in ["quorate.servers", "version-2/ensembleState"] {
+        std::fs::remove_file(ensemble.data_directory(0).join(file))?;
+    }
+    for (listed, flag, expected) in [
+        (&[0][..], "--check", "No other member is known"),
+        (&[0, 1, 2], "--check", "would be refused"),
+        (&[0], "--yes", "nothing was changed: member"),
+    ] {
+        ensemble.set_listed_members(0, listed);
+        let (_, text) = recover(&ensemble, 0, &[flag])?;
+        ensure!(text.contains(expected), "{text}");
+    }
+    Ok(())
+}
+
 #[test]
 fn a_deposed_leader_is_refused_over_zab() -> Result<()> {
     a_deposed_leader_is_refused(&ServerKind::QUORATE)

@@ -36,7 +36,10 @@ fn test_host(own: PeerSettings, theirs: PeerSettings, id: i64) -> ProbeResult {
 fn a_member_responds_with_its_id() {
     assert_eq!(test_host(plain(), plain(), 2), ProbeResult::Responded(PRESENCE));
     let other = test_host(plain(), plain(), 3);
-    assert!(matches!(&other, ProbeResult::Failed(why) if why.ends_with("member 2")), "{other:?}");
+    assert!(
+        matches!(&other, ProbeResult::FailedOnOpenPort(why) if why.ends_with("member 2")),
+        "{other:?}"
+    );
 }
 
 #[test]
@@ -60,7 +63,27 @@ fn an_open_port_without_a_response_differs_from_a_closed_one() {
         scope.spawn(|| drop(listener.accept()));
         assert_eq!(test(plain(), 2, &address), ProbeResult::Closed);
     });
-    assert_eq!(test(plain(), 2, &address), ProbeResult::Closed, "a paused member still runs");
+    let paused = test(plain(), 2, &address);
+    assert!(matches!(paused, ProbeResult::FailedOnOpenPort(_)), "{paused:?}");
+}
+
+#[test]
+fn a_member_that_rejects_the_credentials_is_not_taken_for_stopped() {
+    let with_own_ca = || encrypted::settings(&TestCa::new(), true, false);
+    let with_password =
+        |password| PeerSettings { logins: Some(logins(Some(password), true, None)), ..plain() };
+    for (own, theirs) in [
+        (with_own_ca(), with_own_ca()),
+        (plain(), with_own_ca()),
+        (with_password("wrong"), with_password("secret")),
+    ] {
+        let mut host = Host::start_as(theirs);
+        let result = test(own, 2, &host.listen_anywhere());
+        assert!(
+            matches!(result, ProbeResult::Closed | ProbeResult::FailedOnOpenPort(_)),
+            "{result:?}"
+        );
+    }
 }
 
 const PRESENCE: ProbeResponse = ProbeResponse { id: 2, serves: true, has_data: false };
