@@ -127,6 +127,12 @@ fn members_that_never_started_have_no_vote() {
     assert_passes::<RaftAdapter>(66_002_656);
 }
 
+/// An isolated observer gets an old copy and becomes a voter. It abstains as soon as it connects.
+#[test]
+fn a_promoted_member_on_an_old_copy_has_no_vote() {
+    assert_passes::<RaftAdapter>(69_015_923);
+}
+
 /// All members have the same state just before one of them begins the last epoch.
 #[test]
 fn a_ring_that_is_forming_has_not_converged() {

@@ -100,6 +100,7 @@ impl EngineSimulation {
                 let host = &self.members[member].host;
                 self.adapter.abstains(&host.disk.durable.registers)
                     || self.has_outdated_disk(member)
+                    || host.has_old_start_counter()
             };
             let rest = |member: usize| member != out && core.contains(&member) && !abstains(member);
             if self.adapter.is_replaceable(node) && self.checker.can_elect(rest) {

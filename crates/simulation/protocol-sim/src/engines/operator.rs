@@ -75,6 +75,11 @@ fn disk_generation(disk: &DiskImage, of: NodeId) -> u64 {
 }
 
 impl EngineHost {
+    /// Whether this Raft, Paxos or Totem member runs on an old copy, and has not been readmitted.
+    pub(crate) fn has_old_start_counter(&self) -> bool {
+        self.tampering.data_loss_start_counter.is_some_and(|at| at >= 0)
+    }
+
     /// Whether this ZAB member runs on an old copy, and its peers can still tell that.
     pub(crate) fn has_old_generation(&self) -> bool {
         let latest = self.tampering.replaced_generation;

@@ -72,7 +72,7 @@ impl EngineSimulation {
             let is_new = self.adapter.properties.readmits
                 && self.adapter.stores_identity()
                 && !has_identity(&host.disk.durable.registers);
-            is_new || host.tampering.data_loss_start_counter.is_some_and(|at| at >= 0)
+            is_new || host.has_old_start_counter()
         };
         if !self.checker.can_form_quorum(&target, lacks_vote) || !engine.is_some_and(may_be) {
             return Ok(());
