@@ -282,11 +282,17 @@ impl Model {
                 0
             }
             Txn::CloseSession { paths } => {
-                for path in paths.iter().flat_map(|paths| paths.iter()) {
-                    self.delete(&path, header.zxid);
+                let listed = paths.iter().flat_map(|paths| paths.iter());
+                let listed: Vec<String> = listed.map(|path| path.to_string()).collect();
+                let session = SessionId(header.client_id);
+                self.sessions.remove(&session);
+                // A shortened list does not decide the order of the events.
+                let owned = self.ephemerals(session);
+                let first = if listed.len() < owned.len() { owned } else { Vec::new() };
+                for path in first.iter().chain(&listed) {
+                    self.delete(path, header.zxid);
                 }
-                self.sessions.remove(&SessionId(header.client_id));
-                for path in self.ephemerals(SessionId(header.client_id)) {
+                for path in self.ephemerals(session) {
                     self.delete(&path, header.zxid);
                 }
                 0

@@ -331,6 +331,24 @@ fn a_replay_does_not_give_a_node_the_data_of_one_that_ended_with_an_unlisted_ses
     assert_eq!(dump(&restored), dump(&live.tree));
 }
 
+/// Random paths rarely name an existing node of the closing session.
+#[test]
+fn sessions_close_as_in_the_model_with_short_and_complete_lists() {
+    for listed in [&["/c"][..], &["/a"], &["/c", "/b"]] {
+        let (mut tree, mut model) = (Tree::new(CONFIG), Model::new(RULES));
+        let history = [
+            create_as(Kind::Plain, "/a", None),
+            create_as(Kind::Ephemeral, "/b", None),
+            create_as(Kind::Ephemeral, "/c", None),
+            Op::CloseSession { paths: Some(listed.iter().map(|&path| path.into()).collect()) },
+        ];
+        for (zxid, op) in (1..).zip(&history) {
+            step(&mut tree, &mut model, &record(1, zxid, op)).unwrap();
+        }
+        compare(&tree, &model).unwrap();
+    }
+}
+
 proptest! {
     #[test]
     fn the_tree_does_what_the_model_does(
