@@ -1,6 +1,7 @@
 //! Runs many seeds on several threads, and collects the reports of the seeds that fail.
 
 use crate::{CoverageCounters, Report, Violation};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
@@ -42,7 +43,11 @@ impl SeedCampaign {
                 if seed >= self.from + self.seeds {
                     break;
                 }
-                let mut report = run(seed);
+                let mut report =
+                    catch_unwind(AssertUnwindSafe(|| run(seed))).unwrap_or_else(|panic| {
+                        eprintln!("sim: seed {seed} panicked");
+                        resume_unwind(panic)
+                    });
                 if seed.is_multiple_of(self.twice.max(1)) && run(seed).hash != report.hash {
                     report.violation =
                         Some(Violation::new("determinism", "two runs of the seed differ"));
