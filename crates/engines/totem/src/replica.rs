@@ -50,7 +50,7 @@ pub(crate) mod transcript;
 mod transport;
 mod view;
 
-pub use config::{Config, EPOCH, HISTORY, PersistedState, RING, Transport};
+pub use config::{Config, EPOCH, HISTORY, PersistedState, RECEIVED_STATE, RING, Transport};
 pub use deprecated::*;
 pub use frames::fuzz_round_trip;
 pub use replication::{ConfigFileSummary, MembershipStatus, SettingDifference};

@@ -281,7 +281,9 @@ impl World {
         let mut out = Vec::new();
         let (now, wall, rng) = (self.local_time(member), self.wall_time(member), self.rng.fork());
         let mut running = Member::recover(shared.clone(), &config, start, now, wall, rng, &mut out)
-            .expect("only Raft may refuse its stored state, and these disks are intact");
+            .map_err(|error| {
+                Violation::new("recovery", format!("an engine refuses its intact disk: {error}"))
+            })?;
         if self.options.orders_requests() {
             running.keep_transactions();
         }
@@ -375,6 +377,13 @@ impl World {
             (session.0, LastSessionContact { earliest, latest, timeout: millis(ms) })
         };
         tree.sessions().map(full).collect()
+    }
+
+    pub(crate) fn plan_crash_after_transfer(&mut self, member: usize) {
+        if self.options.crashes_after_transfers && !self.is_in_final_phase() && self.rng.percent(70)
+        {
+            self.machines[member].boundaries_until_crash = Some(self.rng.below(12));
+        }
     }
 
     /// Marks the boundary between two steps of the member, and crashes the member if a fault was

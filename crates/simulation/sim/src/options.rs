@@ -49,6 +49,9 @@ pub struct Options {
     /// Whether a crash can lose any unsynced directory change, as POSIX allows. Otherwise the
     /// changes survive in order, as on ext4.
     pub strict_names: bool,
+    /// Whether members often lose power right after a state transfer. Random faults rarely hit
+    /// those few steps.
+    pub crashes_after_transfers: bool,
     /// The compression of snapshots: 0 for none, 1 for gzip, 2 for snappy.
     pub compression: u8,
     /// The parameters of an ensemble; `None` for a standalone server.
@@ -89,6 +92,7 @@ impl Options {
             auth: rng.percent(40),
             data_max: *rng.pick(&[8, 64, 2000]),
             strict_names: rng.percent(50),
+            crashes_after_transfers: false,
             compression: rng.below(3) as u8,
             ensemble: None,
             apps: None,

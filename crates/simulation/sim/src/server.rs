@@ -330,11 +330,7 @@ impl World {
             self.record_logged(member, logged)?;
             self.remember_logged_requests(member, &output);
             if let Output::BeginInstall { at } = &output {
-                // When the engine orders requests, the received snapshot may be newer than the
-                // sender announced.
-                let state = self.machines[member].host.as_ref().filter(|_| works_out);
-                let coming =
-                    self.snapshot_last_key(state.map_or(*at, |state| Zxid(state.last_zxid())));
+                let coming = self.snapshot_last_key(*at);
                 if let Some(slots) = &mut self.machines[member].slots {
                     slots.announced_key = coming;
                 }
@@ -361,6 +357,7 @@ impl World {
                         self.record_logged(member, behind)?;
                         let machine = &mut self.machines[member];
                         machine.durable = machine.tip;
+                        self.plan_crash_after_transfer(member);
                     }
                 }
                 Ok(Some(output)) => self.perform_other_output(member, output)?,

@@ -239,6 +239,17 @@ fn assert_seed_passes(engine: EngineKind, seed: u64) {
     assert_eq!(report.violation, None, "{report}");
 }
 
+#[test]
+#[ignore = "long"]
+fn members_restart_right_after_a_state_transfer() {
+    for engine in [EngineKind::Totem, EngineKind::Raft, EngineKind::Paxos, EngineKind::Zab] {
+        let options =
+            |seed| Options { crashes_after_transfers: true, ..ensemble_options_for(engine, seed) };
+        let coverage = campaign(0..300, 20, options);
+        assert!(coverage.snapshots_installed > 100, "{engine:?}: {coverage}");
+    }
+}
+
 /// The request reaches the leader only after the faults have ended.
 #[test]
 fn a_reconfiguration_in_flight_gets_its_quorum() {

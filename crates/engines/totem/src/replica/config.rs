@@ -96,7 +96,7 @@ pub struct PersistedState {
     pub bases: Vec<LogBase>,
     /// The entries by index, without a gap.
     pub slots: Vec<LogSlot>,
-    /// The last zxid in the service's durable state.
+    /// A zxid up to which both the log and the service's durable state have all entries.
     pub applied: base::Zxid,
     /// Whether this member has lost its disk, and with it its stored entries. If so, it does not
     /// count toward quorums until it has taken part in an epoch. At that point the register `lost`
@@ -107,13 +107,18 @@ pub struct PersistedState {
 impl From<RecoveredJournal> for PersistedState {
     fn from(journal: RecoveredJournal) -> PersistedState {
         let register = |name| journal.registers.get(name).copied().unwrap_or(0);
+        // A received state can be ahead of the log, and says nothing about the entries after the
+        // base. They are delivered again, and the service skips those that it has.
+        let is_received = journal.applied.0 <= register(RECEIVED_STATE);
+        let received_base = journal.base.as_ref().filter(|_| is_received);
+        let applied = received_base.map_or(journal.applied, |base| base.at);
         PersistedState {
             ring: register(RING),
             epoch: register(EPOCH),
             history: register(HISTORY).cast_unsigned(),
             bases: journal.base.into_iter().collect(),
             slots: journal.slots,
-            applied: journal.applied,
+            applied,
             is_lost: journal.is_lost,
         }
     }
@@ -127,3 +132,25 @@ pub const EPOCH: &str = "epoch";
 /// The register that distinguishes logs that started from different states, as in the other
 /// engines.
 pub const HISTORY: &str = "history";
+/// The register in which the host records the zxid of a received state that is later than its
+/// announced base. Without it, a log that ends before the state would look damaged.
+pub const RECEIVED_STATE: &str = "received";
+
+#[cfg(test)]
+mod tests {
+    use super::{LogBase, PersistedState, RECEIVED_STATE, RecoveredJournal};
+    use base::Zxid;
+
+    #[test]
+    fn only_a_received_state_may_be_ahead_of_the_log() {
+        for (received, required) in [(0, 9), (8, 9), (9, 5), (12, 5)] {
+            let journal = RecoveredJournal {
+                registers: [(RECEIVED_STATE.to_owned(), received)].into(),
+                base: Some(LogBase { index: 3, period: 1, at: Zxid(5), configuration: "".into() }),
+                applied: Zxid(9),
+                ..RecoveredJournal::default()
+            };
+            assert_eq!(PersistedState::from(journal).applied, Zxid(required), "{received}");
+        }
+    }
+}

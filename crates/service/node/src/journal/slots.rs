@@ -23,6 +23,7 @@ use storage::journal::{
     TornTail,
 };
 use storage::{Disk, Error};
+use totem::replica::RECEIVED_STATE;
 
 /// The journal and its companion files.
 pub(super) struct SlotJournalStore<D: Disk> {
@@ -96,7 +97,8 @@ impl<D: Disk> SlotJournalStore<D> {
                 lsn
             }
             Output::Roll => return Ok(OutputDisposition::Done), // segments roll over by themselves
-            Output::BeginInstall { .. } => {
+            Output::BeginInstall { at } => {
+                self.record_state_beyond_base(at)?;
                 // The announced base must become durable before the snapshot of the received tree
                 // does.
                 self.journal.flush()?;
@@ -120,6 +122,16 @@ impl<D: Disk> SlotJournalStore<D> {
 
     fn append(&mut self, record: &Record<'_>) -> Result<(), Error> {
         self.journal.append(advance_lsn(&mut self.lsn), record)
+    }
+
+    /// A Totem member sends its tree as it is when the transfer begins, which can be later than the
+    /// announced base. The register never decreases, because an earlier snapshot may still be used.
+    fn record_state_beyond_base(&mut self, at: Zxid) -> Result<(), Error> {
+        let recorded = self.journal.retained_state().registers.get(RECEIVED_STATE);
+        if self.incoming_base.as_ref().is_some_and(|base| at > base.at) && Some(&at.0) > recorded {
+            self.append(&Record::Register { name: RECEIVED_STATE, value: at.0 })?;
+        }
+        Ok(())
     }
 
     /// Durably stores a text outside the journal, after all earlier records. If the write fails,

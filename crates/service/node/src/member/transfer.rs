@@ -258,7 +258,7 @@ impl<S: SharedTreeAccess> Member<S> {
         {
             pending_install.has_snapshot_begun = true;
             self.backlog.snapshot_began();
-            out.push(Output::BeginInstall { at: pending_install.at });
+            out.push(Output::BeginInstall { at: self.shared.read(Tree::last_zxid) });
             out.push(Output::TakeSnapshot);
         }
     }
