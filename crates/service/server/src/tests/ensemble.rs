@@ -179,11 +179,14 @@ fn reports_its_role(engine: &'static [(&'static str, &'static str)]) {
         "zk_server_state\tfollower\n",
         "zk_peer_state\tfollowing - broadcast\n",
         "zk_quorum_size\t3\n",
-        "zk_cnt_follower_sync_time\t1\n",
-        "zk_cnt_unavailable_time\t1\n",
         "zk_learner_proposal_received_count\t2\n",
     ] {
         assert!(told.contains(line), "{line} in {told}");
+    }
+    // When Paxos members start together, each may lead briefly.
+    let leaders_max = if engine == PAXOS { 3 } else { 1 };
+    for name in ["zk_cnt_follower_sync_time", "zk_cnt_unavailable_time"] {
+        assert!((1..=leaders_max).contains(&metric(&told, name)), "{name} in {told}");
     }
     assert!(!told.contains("zk_learners\t") && !ensemble.ask(one, b"srvr").contains("Proposal"));
     assert!(ensemble.await_answer(other, b"dump", "Global Sessions(1):").contains("\t10000ms\n"));
