@@ -108,8 +108,14 @@ impl CommonMemberState {
             guards_standalone_data,
         } = safeguards;
         let stored_state = state.filter(|_| identity.is_some());
-        let StoredEnsembleState { voters, provisional, conflicts, starts, generations } =
-            stored_state.clone().unwrap_or_default();
+        let StoredEnsembleState {
+            voters,
+            provisional,
+            conflicts,
+            recovery_epoch,
+            starts,
+            generations,
+        } = stored_state.clone().unwrap_or_default();
         let Config { me, committed, last_seen, .. } = config;
         let Config { reconfig, multi_address, listen_on_all, observer_port, limits, .. } = config;
         let PersistedState { accepted_epoch, current_epoch, last, recent, is_lost, configuration } =
@@ -140,7 +146,12 @@ impl CommonMemberState {
             identity: identity.map(|(stored, _)| stored),
             unused_identity: identity.map_or(EnsembleIdentity(0), |(_, unused)| unused),
             stored_state,
-            founding: FoundingState { provisional, conflicts, ..FoundingState::default() },
+            founding: FoundingState {
+                provisional,
+                conflicts,
+                recovery_epoch,
+                ..FoundingState::default()
+            },
             has_served: false,
             dropped_txns: DroppedTxnTracker::new(starts),
             disk_generations: DiskGenerationTracker::new(me, generations),

@@ -32,6 +32,8 @@ pub(crate) struct FoundingState {
     pub(crate) provisional: Option<BTreeSet<NodeId>>,
     /// The voters that have shown another history.
     pub(crate) conflicts: BTreeSet<NodeId>,
+    /// The epoch in which the ensemble was started from one survivor, or 0.
+    pub(crate) recovery_epoch: i64,
 }
 
 /// The standing of a member without a history.
@@ -76,12 +78,14 @@ impl CommonMemberState {
         self.store_ensemble_state(out);
     }
 
-    /// Adopts the leader's knowledge of whether the ensemble is provisional.
+    /// Adopts the leader's knowledge of whether the ensemble is provisional, or was recovered.
     pub(crate) fn adopt_founding_state(
         &mut self,
         state: Option<&StoredEnsembleState>,
         out: &mut Vec<Output>,
     ) {
+        let recovery_epoch = state.map_or(0, |state| state.recovery_epoch);
+        self.founding.recovery_epoch = self.founding.recovery_epoch.max(recovery_epoch);
         let provisional = state.and_then(|state| state.provisional.clone());
         self.founding.provisional = provisional.filter(|_| self.stores_ensemble_state());
         self.founding.conflicts.clear();
@@ -177,7 +181,7 @@ impl CommonMemberState {
         }
     }
 
-    fn shares_identity_with(&self, peer: &PeerHistoryReport) -> bool {
+    pub(crate) fn shares_identity_with(&self, peer: &PeerHistoryReport) -> bool {
         peer.identity != 0 && self.identity.map(EnsembleIdentity::number) == Some(peer.identity)
     }
 }

@@ -30,6 +30,7 @@ mod dropped_txns;
 mod election;
 mod engine;
 mod ensemble;
+mod forced_recovery;
 mod founding;
 mod generations;
 mod history;

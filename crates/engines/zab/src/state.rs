@@ -7,6 +7,7 @@
 //! version=300000000   the zxid at which the lists took effect, in hexadecimal
 //! provisional=2,3     the ensemble is provisional, and these voters have joined (`founding`)
 //! conflicts=1         these voters have another history, so this member does not serve
+//! recovered=3ea       the ensemble was recovered in this hexadecimal epoch (`forced_recovery`)
 //! start=4,30000002a   epoch 4 follows this zxid; both are hexadecimal (`dropped`)
 //! generation=1,7      member 1 has written this disk, whose generation is 7 (`generations`)
 //! seen=2,5            member 2 has announced generation 5
@@ -38,11 +39,19 @@ pub struct StoredEnsembleState {
     pub(crate) voters: ActiveVoterLists,
     pub(crate) provisional: Option<BTreeSet<NodeId>>,
     pub(crate) conflicts: BTreeSet<NodeId>,
+    pub(crate) recovery_epoch: i64,
     pub(crate) starts: Vec<EpochStart>,
     pub(crate) generations: DiskGenerations,
 }
 
 impl StoredEnsembleState {
+    /// The state of a survivor from which a new ensemble is started. `epoch` must be later than any
+    /// that the old ensemble has used. Members with entries of an earlier epoch are then refused.
+    #[must_use]
+    pub fn recovered_in_epoch(epoch: i64) -> StoredEnsembleState {
+        StoredEnsembleState { recovery_epoch: epoch, ..StoredEnsembleState::default() }
+    }
+
     /// Reads the text stored under [`ENSEMBLE_STATE`]; `None` if it is malformed.
     #[must_use]
     pub fn parse(text: &str) -> Option<StoredEnsembleState> {
@@ -53,6 +62,7 @@ impl StoredEnsembleState {
                 ("version", zxid) => state.voters.version = parse_hex(zxid)?,
                 ("provisional", ids) => state.provisional = Some(parse_ids(ids)?),
                 ("conflicts", ids) => state.conflicts = parse_ids(ids)?,
+                ("recovered", epoch) => state.recovery_epoch = parse_hex(epoch)?,
                 ("start", start) => state.starts.push(parse_epoch_start(start)?),
                 ("generation", own) => state.generations.own = Some(parse_generation(own)?),
                 ("seen", seen) => state.generations.seen.extend([parse_generation(seen)?]),
@@ -93,6 +103,9 @@ impl fmt::Display for StoredEnsembleState {
         }
         if !self.conflicts.is_empty() {
             writeln!(f, "conflicts={}", ids(&self.conflicts))?;
+        }
+        if self.recovery_epoch != 0 {
+            writeln!(f, "recovered={:x}", self.recovery_epoch)?;
         }
         for EpochStart { epoch, after } in &self.starts {
             writeln!(f, "start={epoch:x},{:x}", after.0)?;
@@ -205,6 +218,7 @@ impl CommonMemberState {
             voters: self.ensemble.active_voter_lists().clone(),
             provisional: self.founding.provisional.clone(),
             conflicts: self.founding.conflicts.clone(),
+            recovery_epoch: self.founding.recovery_epoch,
             starts: self.dropped_txns.epoch_starts.clone(),
             generations: self.disk_generations.stored.clone(),
         }
@@ -243,7 +257,8 @@ mod tests {
     #[test]
     fn a_state_is_read_back_and_a_damaged_one_is_refused() {
         let text = "voters=1,2,3\nvoters=1,2 group.1=1:2 weight.1=3 weight.2=1\nversion=a00000000\n\
-                    provisional=2,3\nconflicts=1\nstart=a,30000002a\ngeneration=1,7\nseen=2,5\n";
+                    provisional=2,3\nconflicts=1\nrecovered=9\nstart=a,30000002a\n\
+                    generation=1,7\nseen=2,5\n";
         let state = StoredEnsembleState::parse(&format!("{text}later=1\n")).expect("a good text");
         assert_eq!(state.to_string(), text);
         for bad in ["voters", "voters=", "voters=1,x", "voters=1,2 group.1=1", "provisional=-"] {

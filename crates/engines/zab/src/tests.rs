@@ -10,6 +10,7 @@ mod defects;
 mod discovery;
 mod dropped;
 mod election;
+mod forced_recovery;
 mod founding;
 mod generations;
 #[expect(clippy::wildcard_enum_match_arm, reason = "it looks at a few of many events")]

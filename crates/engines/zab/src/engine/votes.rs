@@ -54,6 +54,7 @@ impl Zab {
         out: &mut Vec<Output>,
     ) -> Result<(), String> {
         if let Some(report) = &notification.report {
+            self.core.check_forced_recovery(report)?;
             let had_conflict = self.core.has_history_conflict();
             self.core.check_history_conflict(notification.from, report, out);
             if self.core.has_history_conflict() != had_conflict {

@@ -5,6 +5,7 @@ use super::peers::{LearnerConnection, LearnerStage};
 use super::sync::SyncPlan;
 use crate::core::{CommonMemberState, EPOCH_MAX, emit_event, epoch_start_zxid};
 use crate::identity::EnsembleIdentity;
+use crate::state::PeerHistoryReport;
 use base::{Lsn, Zxid};
 use broadcast::{LinkId, Output};
 use trace::{EnsembleEvent as Event, SyncMethod};
@@ -37,6 +38,11 @@ pub(crate) fn read_learner_info(
     if accepted >= EPOCH_MAX {
         return Err(format!("the learner's accepted epoch {accepted:#x} is invalid"));
     }
+    // This cannot wait for ACKEPOCH. By then the learner has promised this leader's epoch, and its
+    // own ensemble would continue after that epoch.
+    let report = PeerHistoryReport::from_packet(packet.data)
+        .unwrap_or_else(|| PeerHistoryReport::inferred(accepted, epoch_start_zxid(accepted)));
+    state.check_forced_recovery(&report)?;
     let committed = state.ensemble.committed.version();
     if info.config_version > committed {
         let version = info.config_version;

@@ -139,6 +139,9 @@ impl EngineMigration {
             // confirmed.
             let identity = (random >> 2 | 1).cast_signed();
             storage::write_number(disk, &dirs.snapshots().join(zab::ENSEMBLE_ID), identity)?;
+            let epoch = source.summary.zxid.epoch().into();
+            let state = zab::StoredEnsembleState::recovered_in_epoch(epoch).to_string();
+            storage::write_text(disk, &dirs.snapshots().join(zab::ENSEMBLE_STATE), Some(&state))?;
         }
         self.write_target_data(
             disk,

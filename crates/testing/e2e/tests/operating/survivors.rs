@@ -1,4 +1,4 @@
-//! The survivors that `quorate recover` refuses.
+//! The survivors that `quorate recover` refuses, and members that return after a recovery.
 
 use crate::on_each_engine;
 use anyhow::{Context, Result, ensure};
@@ -10,7 +10,11 @@ use e2e::{faults, load};
 use std::process::Stdio;
 use std::thread;
 
-on_each_engine!(a_running_quorum_prevents_a_recovery, a_deposed_leader_is_refused);
+on_each_engine!(
+    a_running_quorum_prevents_a_recovery,
+    a_deposed_leader_is_refused,
+    a_member_that_has_received_nothing_is_refused
+);
 
 /// Runs `quorate recover`. Returns its exit code and output.
 fn recover(ensemble: &Ensemble, n: usize, flags: &[&str]) -> Result<(Option<i32>, String)> {
@@ -119,4 +123,52 @@ fn a_deposed_leader_is_refused(kind: &ServerKind) -> Result<()> {
     ensure!(code == Some(0) && text.contains("Its data is older"), "{text}");
     ensemble.start(new)?;
     ensemble.check_all_have_znodes(&["/a", "/b"])
+}
+
+#[test]
+fn a_member_without_an_identity_keeps_the_writes_that_a_recovery_has_lost() -> Result<()> {
+    check_returning_member_keeps_its_data(ServerKind::QUORATE)
+}
+
+#[test]
+#[ignore = "needs ZooKeeper 3.9"]
+fn a_zookeeper_server_keeps_the_writes_that_a_recovery_has_lost() -> Result<()> {
+    check_returning_member_keeps_its_data(ServerKind::Reference39)
+}
+
+fn check_returning_member_keeps_its_data(returning: ServerKind) -> Result<()> {
+    let mut ensemble = started(&ServerKind::QUORATE)?;
+    ensemble.check_all_have_znodes(&["/a"])?;
+    ensemble.stop(0)?;
+    write(&ensemble, 1, "/lost")?;
+    [1, 2].into_iter().try_for_each(|n| ensemble.stop(n))?;
+    for file in ["ensembleId", "ensembleState"] {
+        std::fs::remove_file(ensemble.data_directory(1).join("version-2").join(file))?;
+    }
+    ensemble.set_listed_members(0, &[0]);
+    let (code, text) = recover(&ensemble, 0, &["--yes"])?;
+    ensure!(code == Some(0), "{text}");
+    ensemble.start(0)?;
+    write(&ensemble, 0, "/b")?;
+    ensemble.start_as(1, returning)?;
+    ensemble.wait_for_log(0, "the peer has data from before the ensemble was recovered")?;
+    write(&ensemble, 0, "/c")?;
+    ensemble.stop(0)?;
+    ensemble.start(2)?;
+    ensemble.wait_until_all_serve()?;
+    ensemble.check_all_have_znodes(&["/a", "/lost"])
+}
+
+fn a_member_that_has_received_nothing_is_refused(kind: &ServerKind) -> Result<()> {
+    let mut ensemble = started(kind)?;
+    ensemble.check_all_have_znodes(&["/a"])?;
+    [0, 1].into_iter().try_for_each(|n| ensemble.kill(n))?;
+    ensemble.stop(2)?;
+    ensemble.replace_disk(0)?;
+    [0, 2].into_iter().try_for_each(|n| ensemble.start(n))?;
+    ensemble.wait_for_log(0, "does not vote until it has caught up")?;
+    [0, 2].into_iter().try_for_each(|n| ensemble.stop(n))?;
+    let (code, text) = recover(&ensemble, 0, &["--yes"])?;
+    ensure!(code == Some(1) && text.contains("has received none since"), "{text}");
+    Ok(())
 }

@@ -29,7 +29,7 @@ pub(crate) struct Arguments {
     /// The data directory, or the directory that contains the journal's segments
     #[arg(value_name = "DIR")]
     path: PathBuf,
-    /// Print no records; only check whether a member could start from the journal
+    /// Print no records; only check the journal. `inspect verify` also checks the snapshots
     #[arg(long, conflicts_with = "summary")]
     check: bool,
     /// Print the full data and the digest of each transaction

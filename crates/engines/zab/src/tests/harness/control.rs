@@ -161,6 +161,15 @@ impl Cluster {
         self.disks.entry(id).or_default().registers.insert(crate::ENSEMBLE_ID, value);
     }
 
+    /// Writes the ensemble state of a member that is down.
+    pub(in crate::tests) fn set_ensemble_state(
+        &mut self,
+        id: u64,
+        state: &crate::StoredEnsembleState,
+    ) {
+        self.disks.entry(id).or_default().texts.insert(crate::ENSEMBLE_STATE, state.to_string());
+    }
+
     /// Writes the current epoch of a member that is down.
     pub(in crate::tests) fn set_current_epoch(&mut self, id: u64, epoch: i64) {
         self.disks.entry(id).or_default().registers.insert(crate::CURRENT_EPOCH, epoch);

@@ -20,7 +20,7 @@ pub(in crate::tests) struct Disk {
     /// The zxid of the newest snapshot. Earlier entries are not replayed, even if the log has them.
     pub(super) snapshot: Zxid,
     pub(super) registers: BTreeMap<&'static str, i64>,
-    texts: BTreeMap<&'static str, String>,
+    pub(super) texts: BTreeMap<&'static str, String>,
     /// The copies of entries that the member was about to drop.
     pub(super) dropped: Vec<(Zxid, ItemBytes)>,
     /// The version of the configuration in the service's state.

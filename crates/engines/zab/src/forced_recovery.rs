@@ -1,0 +1,34 @@
+//! Keeps an ensemble that was started from one survivor apart from the members that it has lost.
+//!
+//! Those members may hold the only copy of acknowledged writes, which a synchronization would
+//! overwrite. The new identity does not protect them if they have no confirmed identity of their
+//! own. But a recovery skips many epochs, so the epoch shows on which side of it a history is.
+
+use crate::core::CommonMemberState;
+use crate::state::PeerHistoryReport;
+
+impl CommonMemberState {
+    /// Checks that no recovery separates this member's history from a peer's.
+    ///
+    /// # Errors
+    /// The reason to log if one does.
+    pub(crate) fn check_forced_recovery(&self, peer: &PeerHistoryReport) -> Result<(), String> {
+        // A new member stores the identity and the history before the epoch, and may crash between.
+        if self.shares_identity_with(peer) {
+            return Ok(());
+        }
+        let precedes = |epoch, recovery| (1..recovery).contains(&epoch);
+        let peer_recovery = peer.state.as_ref().map_or(0, |state| state.recovery_epoch);
+        let outdated = if peer.has_entries && precedes(peer.epoch, self.founding.recovery_epoch) {
+            "the peer"
+        } else if self.has_entries() && precedes(self.current_epoch, peer_recovery) {
+            "this member"
+        } else {
+            return Ok(());
+        };
+        Err(format!(
+            "{outdated} has data from before the ensemble was recovered, which may be the only \
+             copy of some writes; to let it join, stop it and move its version-2 directories aside"
+        ))
+    }
+}

@@ -1,0 +1,77 @@
+//! Members without a confirmed identity that return to an ensemble that was recovered without them.
+
+use super::harness::{Cluster, ClusterHarness, packet};
+use super::{guarded, z};
+use crate::{QUORUM, StoredEnsembleState};
+use jute::Encode;
+use wire::quorum::{LearnerInfo, PacketKind};
+
+const RECOVERY_EPOCH: i64 = 1002;
+
+/// Member 3 was recovered, and the others have joined it empty.
+fn recovered() -> Cluster {
+    let mut cluster = guarded(3);
+    cluster.prepare_disk(3, (RECOVERY_EPOCH, RECOVERY_EPOCH), &[(z(RECOVERY_EPOCH, 1), "a")]);
+    cluster.set_identity(3, 55);
+    cluster.set_ensemble_state(3, &StoredEnsembleState::recovered_in_epoch(RECOVERY_EPOCH));
+    cluster.start_and_elect(&[1, 2, 3]);
+    cluster.run_until_stable();
+    cluster.assert_all_applied(&["a"]);
+    cluster
+}
+
+fn has_refused(cluster: &Cluster, id: u64, whom: &str) -> bool {
+    cluster.refusals(id).iter().any(|it| it.starts_with(&format!("{whom} has data from before")))
+}
+
+#[test]
+fn a_member_from_before_a_recovery_keeps_its_data_under_any_leader() {
+    // An unguarded member acts like a ZooKeeper server.
+    for (identity, is_guarded) in [(0, false), (0, true), (-77, true)] {
+        for old in 1..=3 {
+            let mut cluster = recovered();
+            let others: Vec<u64> = (1..=3).filter(|id| *id != old).collect();
+            cluster.replace_disk(old);
+            others.iter().for_each(|id| cluster.crash(*id));
+            let leader = cluster.start_and_elect(&others);
+            cluster.prepare_disk(old, (3, 3), &[(z(3, 1), "lost")]);
+            cluster.set_identity(old, identity);
+            cluster.setup.guarded = is_guarded;
+            cluster.restart(old);
+            cluster.run_until_stable();
+            assert_eq!(cluster.on_disk(old), ["lost"]);
+            assert_eq!((cluster.epochs(old), cluster.serving()), ((3, 3), others));
+            assert!(has_refused(&cluster, leader, "the peer"));
+            assert!(!is_guarded || has_refused(&cluster, old, "this member"));
+            cluster.replace_disk(old);
+            cluster.start_and_elect(&[old]);
+            cluster.assert_all_applied(&["a"]);
+        }
+    }
+}
+
+#[test]
+fn a_learner_that_sends_no_report_is_refused_by_its_accepted_epoch() {
+    for (accepted, is_served) in [(0, true), (1, false), (RECOVERY_EPOCH, true)] {
+        let mut cluster = recovered();
+        cluster.crash(1);
+        cluster.play(1);
+        let (link, mut data) = (cluster.call(1, 3, QUORUM), Vec::new());
+        LearnerInfo::new(1, 0).encode(&mut data);
+        cluster.send(1, link, &packet(PacketKind::FollowerInfo, z(accepted, 0), Some(&data)));
+        assert_eq!(cluster.connected(1, link), is_served, "epoch {accepted}");
+    }
+}
+
+#[test]
+fn a_new_member_that_crashed_before_it_stored_the_epoch_rejoins() {
+    for (epoch, identity) in [(0, 0), (1, 55)] {
+        let mut cluster = recovered();
+        cluster.crash(1);
+        cluster.set_current_epoch(1, epoch);
+        cluster.set_identity(1, identity);
+        cluster.restart(1);
+        cluster.run_until_stable();
+        assert!(cluster.follows(1, Some(3)), "epoch {epoch}");
+    }
+}
