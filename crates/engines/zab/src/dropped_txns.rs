@@ -49,9 +49,11 @@ impl CommonMemberState {
             && after < last
             && last.counter() > 0;
         // A snapshot transfer may fail and be repeated many times.
-        if !drops || self.dropped_txns.backed_up.replace((after, last)) == Some((after, last)) {
+        let covers = |(from, to)| from <= after && to == last;
+        if !drops || self.dropped_txns.backed_up.is_some_and(covers) {
             return;
         }
+        self.dropped_txns.backed_up = Some((after, last));
         self.history.persist_record(Record::Register { name: DROPPED_AFTER, value: after.0 }, out);
         emit_event(
             Event::Notice(OperatorNotice::Dropped { after, last, committed: self.has_served }),

@@ -5,6 +5,7 @@
 //! own. But a recovery skips many epochs, so the epoch shows on which side of it a history is.
 
 use crate::core::CommonMemberState;
+use crate::identity::EnsembleIdentity;
 use crate::state::PeerHistoryReport;
 
 impl CommonMemberState {
@@ -31,4 +32,19 @@ impl CommonMemberState {
              copy of some writes; to let it join, stop it and move its version-2 directories aside"
         ))
     }
+
+    /// Whether a leader's epoch suggests a recovery that the leader does not report, as after a
+    /// migration or a rollback. Many elections have the same effect, so this is no reason to refuse.
+    pub(crate) fn may_have_missed_recovery(
+        &self,
+        epoch: i64,
+        identity: Option<EnsembleIdentity>,
+    ) -> bool {
+        let number = |it: Option<EnsembleIdentity>| it.map_or(0, EnsembleIdentity::number);
+        let is_same_ensemble = number(identity) != 0 && number(identity) == number(self.identity);
+        !is_same_ensemble && self.current_epoch > 0 && epoch - self.current_epoch >= EPOCH_GAP_MIN
+    }
 }
+
+/// Half of the epochs that a recovery skips, because the old ensemble may have used some of them.
+const EPOCH_GAP_MIN: i64 = 500;

@@ -11,6 +11,7 @@
 
 use crate::core::{CommonMemberState, emit_event};
 use crate::founding::EMPTY_HISTORY_RANK;
+use crate::state::StoredEnsembleState;
 use base::{Lsn, NodeId};
 use broadcast::Output;
 use std::collections::BTreeMap;
@@ -36,13 +37,21 @@ pub(crate) struct DiskGenerationTracker {
     incremented: Option<Lsn>,
     /// The latest generation of this member that a peer has reported.
     reported: u64,
+    /// The epoch of the latest recovery that a peer has reported while this member was empty.
+    reported_recovery: i64,
 }
 
 impl DiskGenerationTracker {
     pub(crate) fn new(me: NodeId, mut stored: DiskGenerations) -> DiskGenerationTracker {
         stored.own.take_if(|(owner, _)| *owner != me);
         stored.seen.remove(&me);
-        DiskGenerationTracker { durable: stored.own, stored, incremented: None, reported: 0 }
+        DiskGenerationTracker {
+            durable: stored.own,
+            stored,
+            incremented: None,
+            reported: 0,
+            reported_recovery: 0,
+        }
     }
 
     fn generation(&self) -> u64 {
@@ -80,11 +89,19 @@ impl CommonMemberState {
     pub(crate) fn compare_generations(
         &mut self,
         from: NodeId,
-        theirs: &DiskGenerations,
+        peer: &StoredEnsembleState,
         out: &mut Vec<Output>,
     ) -> bool {
-        let was_outdated = self.has_outdated_disk();
+        let (theirs, was_outdated) = (&peer.generations, self.has_outdated_disk());
+        let is_empty = self.history_rank() == EMPTY_HISTORY_RANK;
         let (ensemble, tracker) = (&self.ensemble, &mut self.disk_generations);
+        // A recovery gives up all other disks, so an empty member must not wait for one of them.
+        if is_empty && peer.recovery_epoch < tracker.reported_recovery {
+            return false;
+        }
+        if is_empty && peer.recovery_epoch > tracker.reported_recovery {
+            (tracker.reported, tracker.reported_recovery) = (0, peer.recovery_epoch);
+        }
         tracker.reported = tracker.reported.max(theirs.seen.get(&self.me).copied().unwrap_or(0));
         let is_member =
             |node: NodeId| ensemble.peer_addresses(node).is_some() || ensemble.is_voter(node);

@@ -24,7 +24,7 @@ impl Zab {
             }
             if let Some(state) =
                 notification.report.as_ref().and_then(|report| report.state.as_ref())
-                && self.core.compare_generations(notification.from, &state.generations, out)
+                && self.core.compare_generations(notification.from, state, out)
             {
                 self.restart_election("this member's disk is outdated".to_owned(), now, out);
             }

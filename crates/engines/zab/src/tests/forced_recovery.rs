@@ -1,19 +1,25 @@
-//! Members without a confirmed identity that return to an ensemble that was recovered without them.
+//! Members that return to an ensemble that was recovered without them.
 
 use super::harness::{Cluster, ClusterHarness, packet};
-use super::{guarded, z};
+use super::{ORDERS, guarded, z};
 use crate::{QUORUM, StoredEnsembleState};
+use broadcast::BootstrapPolicy;
 use jute::Encode;
 use wire::quorum::{LearnerInfo, PacketKind};
 
 const RECOVERY_EPOCH: i64 = 1002;
 
-/// Member 3 was recovered, and the others have joined it empty.
-fn recovered() -> Cluster {
+/// Member 3 was recovered, and the others are empty. None is running yet.
+fn with_survivor() -> Cluster {
     let mut cluster = guarded(3);
     cluster.prepare_disk(3, (RECOVERY_EPOCH, RECOVERY_EPOCH), &[(z(RECOVERY_EPOCH, 1), "a")]);
     cluster.set_identity(3, 55);
     cluster.set_ensemble_state(3, &StoredEnsembleState::recovered_in_epoch(RECOVERY_EPOCH));
+    cluster
+}
+
+fn recovered() -> Cluster {
+    let mut cluster = with_survivor();
     cluster.start_and_elect(&[1, 2, 3]);
     cluster.run_until_stable();
     cluster.assert_all_applied(&["a"]);
@@ -73,5 +79,51 @@ fn a_new_member_that_crashed_before_it_stored_the_epoch_rejoins() {
         cluster.restart(1);
         cluster.run_until_stable();
         assert!(cluster.follows(1, Some(3)), "epoch {epoch}");
+    }
+}
+
+/// After a migration or a rollback, the leader does not report the recovery.
+#[test]
+fn a_member_keeps_a_copy_if_its_leader_may_have_been_recovered() {
+    for (epoch, identity, copy) in
+        [(3, 0, &["lost"][..]), (3, -77, &["lost"]), (3, 55, &[]), (900, 0, &[])]
+    {
+        let mut cluster = recovered();
+        cluster.replace_disk(1);
+        for id in [2, 3] {
+            cluster.take_snapshot(id);
+            cluster.crash(id);
+            cluster.purge(id, z(RECOVERY_EPOCH, 1));
+            cluster.set_ensemble_state(id, &StoredEnsembleState::default());
+        }
+        cluster.start_and_elect(&[2, 3]);
+        cluster.prepare_disk(1, (epoch, epoch), &[(z(epoch, 1), "lost")]);
+        cluster.set_identity(1, identity);
+        cluster.start_and_elect(&[1]);
+        cluster.assert_all_applied(&["a"]);
+        assert_eq!(cluster.dropped(1), copy, "epoch {epoch}, identity {identity}");
+    }
+}
+
+#[test]
+fn an_empty_member_does_not_wait_for_its_disk_from_before_a_recovery() {
+    for order in ORDERS {
+        let mut cluster = with_survivor();
+        cluster.prepare_disk(2, (3, 3), &[(z(3, 1), "lost")]);
+        cluster.set_identity(2, 77);
+        let state = StoredEnsembleState::parse("voters=1,2,3\ngeneration=2,4\nseen=1,4\n");
+        cluster.set_ensemble_state(2, &state.expect("a good text"));
+        for id in order {
+            cluster.restart(id);
+            cluster.set_bootstrap(id, BootstrapPolicy::Never);
+            cluster.run_until_stable();
+        }
+        assert_eq!(cluster.on_disk(2), ["lost"]);
+        cluster.replace_disk(2);
+        cluster.restart(2);
+        cluster.set_bootstrap(2, BootstrapPolicy::Never);
+        cluster.run_until_stable();
+        assert_eq!(cluster.serving(), [1, 2, 3], "{order:?}");
+        cluster.assert_all_applied(&["a"]);
     }
 }
