@@ -126,6 +126,7 @@ pub const TARGETS: &[Target] = &[
     target_with_memory("registry_agent", registry::agent, 1 << 20, 8192),
     target_with_memory("registry_state", registry::state, 1 << 20, 4096),
     target_with_memory("gossip_member", gossip::member, 1 << 20, 4096),
+    target_with_memory("ensemble_state", peers::ensemble_state, 1 << 20, 2048),
     target_with_memory("membership_text", peers::membership, 1 << 20, 2048),
     target_with_memory("quota_text", trees::quota_text, 2 << 20, 1024),
     target_with_memory("consul_config", consul_config::file, 4 << 20, 4096),

@@ -8,6 +8,7 @@ use wire::quorum::{
     Membership, MembershipRules, Notification, OrderedRequest, Packet, ReconfigCommit,
     RevalidateReply, RevalidateRequest,
 };
+use zab::StoredEnsembleState;
 
 /// The maximum accepted packet size, in bytes.
 const PACKET_SIZE_MAX: usize = 4096;
@@ -155,4 +156,14 @@ fn check(membership: &Membership, rules: &MembershipRules) {
     assert!(all || membership.has_groups() || voters.is_empty());
     let (odd, even): (Vec<i64>, Vec<i64>) = voters.iter().partition(|id| **id % 2 != 0);
     assert!(!membership.is_quorum(odd) || !membership.is_quorum(even));
+}
+
+/// A ZAB member stores parts of the state that its leader reports, and must read them at its next
+/// start.
+pub(crate) fn ensemble_state(data: &[u8]) {
+    let Some(state) = StoredEnsembleState::parse(&String::from_utf8_lossy(data)) else { return };
+    let printed = state.to_string();
+    let again = StoredEnsembleState::parse(&printed).expect("just printed");
+    assert_eq!(again.voters(), state.voters());
+    assert_eq!(again.to_string(), printed);
 }
