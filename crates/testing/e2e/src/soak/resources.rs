@@ -47,7 +47,10 @@ fn allocated_kib(path: &Path) -> u64 {
 pub(super) fn check_flat(samples: &[ResourceSample]) -> Result<()> {
     check_series("memory in KiB", samples.iter().map(|it| it.memory_kib).collect(), 2048)?;
     check_series("descriptors", samples.iter().map(|it| it.descriptors).collect(), 4)?;
-    check_series("disk use in KiB", samples.iter().map(|it| it.disk_kib).collect(), 4096)
+    // After a journal has begun a segment, it keeps the previous one for less than a round. Few
+    // samples see both, and such a sample would look like growth, or hide it.
+    let sustained = samples.windows(2).map(|pair| pair[0].disk_kib.min(pair[1].disk_kib));
+    check_series("disk use in KiB", sustained.collect(), 4096)
 }
 
 /// Logs and heaps fill and empty, so this compares the peaks. The second may exceed the first by a
@@ -62,7 +65,18 @@ fn check_series(name: &str, values: Vec<u64>, slack: u64) -> Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use super::check_series;
+    use super::{ResourceSample, check_flat, check_series};
+
+    #[test]
+    fn a_segment_counts_only_if_it_outlasts_a_round() {
+        let sample = |segments: u64| ResourceSample {
+            memory_kib: 1,
+            descriptors: 1,
+            disk_kib: segments << 16,
+        };
+        assert!(check_flat(&[2, 2, 2, 2, 2, 2, 3, 2].map(sample)).is_ok());
+        assert!(check_flat(&[2, 3, 2, 2, 2, 2, 3, 3].map(sample)).is_err());
+    }
 
     #[test]
     fn a_leak_fails_but_a_sawtooth_passes() {
