@@ -40,7 +40,9 @@ pub(crate) fn encrypted_datagrams(mut data: &[u8]) {
         assert!(opened.insert((what & 4, sent.clone())), "it was opened twice");
         assert!(receiver.open(&mut sent.clone()).is_err(), "it is opened again");
         assert!(found.from != NodeId(2), "it is this member's own");
-        if what & 3 != 3 {
+        assert!(what & 4 == 0 || what & 3 == 1, "it was not sealed with the key");
+        // A raw input can be a valid datagram without a key, and is then more than the message.
+        if matches!(what & 3, 1 | 2) {
             assert_eq!(&datagram[found.message], body);
         }
     }

@@ -102,8 +102,9 @@ fn snapshot(data: &[u8], name: &str, compression: Compression) {
                 SnapshotItem::Session(session, timeout_ms) => builder.session(session, timeout_ms),
                 SnapshotItem::Acl(id, list) => builder.acl(id, list.to_vec()),
                 SnapshotItem::Node(node) => {
+                    // A builder must be discarded after an error.
                     if builder.node(&node).is_err() {
-                        break;
+                        return recover(&disk);
                     }
                 }
                 SnapshotItem::End(_) => {}

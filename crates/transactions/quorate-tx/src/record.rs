@@ -49,7 +49,7 @@ impl OutcomeRecord {
     /// Parses the output of [`fmt::Display`]. Fields that later versions append to a line are
     /// skipped.
     pub(crate) fn parse(text: &[u8]) -> Option<OutcomeRecord> {
-        let mut lines = std::str::from_utf8(text).ok()?.lines();
+        let mut lines = std::str::from_utf8(text).ok()?.split_terminator('\n');
         let outcome = match lines.next()?.split(' ').next()? {
             "commit" => Outcome::Commit,
             "abort" => Outcome::Abort,
