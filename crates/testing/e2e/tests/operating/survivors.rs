@@ -142,8 +142,10 @@ fn check_returning_member_keeps_its_data(returning: ServerKind) -> Result<()> {
     ensemble.stop(0)?;
     write(&ensemble, 1, "/lost")?;
     [1, 2].into_iter().try_for_each(|n| ensemble.stop(n))?;
-    for file in ["ensembleId", "ensembleState"] {
-        std::fs::remove_file(ensemble.data_directory(1).join("version-2").join(file))?;
+    // ZooKeeper writes neither file.
+    for directory in [1, 2].map(|n| ensemble.data_directory(n).join("version-2")) {
+        std::fs::remove_file(directory.join("ensembleId"))?;
+        std::fs::remove_file(directory.join("ensembleState"))?;
     }
     ensemble.set_listed_members(0, &[0]);
     let (code, text) = recover(&ensemble, 0, &["--yes"])?;
