@@ -104,6 +104,7 @@ fn snapshot(data: &[u8], name: &str, compression: Compression) {
                 SnapshotItem::Node(node) => {
                     // A builder must be discarded after an error.
                     if builder.node(&node).is_err() {
+                        drop((reader, builder));
                         return recover(&disk);
                     }
                 }
