@@ -15,7 +15,7 @@ impl CommonMemberState {
     /// The reason to log if one does.
     pub(crate) fn check_forced_recovery(&self, peer: &PeerHistoryReport) -> Result<(), String> {
         // A new member stores the identity and the history before the epoch, and may crash between.
-        if self.shares_identity_with(peer) {
+        if self.has_identity(peer.identity) {
             return Ok(());
         }
         let precedes = |epoch, recovery| (1..recovery).contains(&epoch);
@@ -40,11 +40,13 @@ impl CommonMemberState {
         epoch: i64,
         identity: Option<EnsembleIdentity>,
     ) -> bool {
-        let number = |it: Option<EnsembleIdentity>| it.map_or(0, EnsembleIdentity::number);
-        let is_same_ensemble = number(identity) != 0 && number(identity) == number(self.identity);
+        let is_same_ensemble = identity.is_some_and(|it| self.has_identity(it.number()));
         !is_same_ensemble && self.current_epoch > 0 && epoch - self.current_epoch >= EPOCH_GAP_MIN
     }
 }
 
+/// The number of epochs that a recovery skips. It exceeds any plausible number of leader changes
+/// that happened in the old ensemble while the survivor was absent.
+pub const RECOVERY_EPOCHS_SKIPPED: u64 = 1000;
 /// Half of the epochs that a recovery skips, because the old ensemble may have used some of them.
-const EPOCH_GAP_MIN: i64 = 500;
+const EPOCH_GAP_MIN: i64 = RECOVERY_EPOCHS_SKIPPED.cast_signed() / 2;

@@ -105,7 +105,7 @@ impl CommonMemberState {
             return false;
         };
         let is_ours = if peer.state.is_some() {
-            self.shares_identity_with(peer)
+            self.has_identity(peer.identity)
         } else {
             joined.contains(&who)
         };
@@ -166,7 +166,7 @@ impl CommonMemberState {
     ) -> Result<(), String> {
         let is_provisional = |state: &StoredEnsembleState| state.provisional.is_some();
         let is_other = |peer: &PeerHistoryReport| {
-            peer.state.as_ref().is_some_and(is_provisional) && !self.shares_identity_with(peer)
+            peer.state.as_ref().is_some_and(is_provisional) && !self.has_identity(peer.identity)
         };
         if self.stores_ensemble_state() && self.has_entries() && peer.is_some_and(is_other) {
             return Err(FOUNDED_WITHOUT.to_owned());
@@ -181,8 +181,8 @@ impl CommonMemberState {
         }
     }
 
-    pub(crate) fn shares_identity_with(&self, peer: &PeerHistoryReport) -> bool {
-        peer.identity != 0 && self.identity.map(EnsembleIdentity::number) == Some(peer.identity)
+    pub(crate) fn has_identity(&self, number: u64) -> bool {
+        number != 0 && self.identity.map(EnsembleIdentity::number) == Some(number)
     }
 }
 

@@ -54,6 +54,7 @@ pub use config::{
 };
 pub use deprecated::*;
 pub use engine::Zab;
+pub use forced_recovery::RECOVERY_EPOCHS_SKIPPED;
 pub use identity::ENSEMBLE_ID;
 pub use safeguards::SafeguardOptions;
 pub use state::{ENSEMBLE_STATE, StoredEnsembleState};

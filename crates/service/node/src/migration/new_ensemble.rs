@@ -174,7 +174,7 @@ fn advance_zxid(
         LastLogPosition::Epoch(epoch) => epoch.cast_unsigned(),
         LastLogPosition::Entry { term, .. } => term,
     };
-    let epoch = of_end.max(source.summary.zxid.epoch().into()) + EPOCHS_SKIPPED;
+    let epoch = of_end.max(source.summary.zxid.epoch().into()) + zab::RECOVERY_EPOCHS_SKIPPED;
     let number = i32::try_from(epoch).map_err(|_| MigrateError::Term(epoch))?;
     let at = Zxid(i64::from(number) << 32 | 1);
     let version = if is_dynamic { at.0 } else { 0 };
@@ -191,6 +191,3 @@ fn advance_zxid(
 
 /// The name of the directory for the copy, in `dataDir`.
 const RECOVERY_COPY_DIR: &str = "quorate.recovery";
-/// The number of epochs to skip. It exceeds any plausible number of leader changes that happened in
-/// the old ensemble while this member was absent.
-const EPOCHS_SKIPPED: u64 = 1000;
