@@ -46,8 +46,8 @@ Exit codes: 0 done, 1 failure, refusal or no confirmation, 2 bad arguments or co
 server is running, or its data directory cannot be used. --check reports running members, but does
 not fail because of them";
 
-const NO_DATA: &str = "nothing was changed: this server has lost its data, and has received none \
-                       since: recover another member, or restore a backup";
+const NO_DATA: &str = "this server has lost its data, and has received none since: recover \
+                       another member, or restore a backup";
 
 /// Runs the command; results go to stdout, errors to stderr.
 pub(crate) fn run(arguments: &Arguments) -> ExitCode {
@@ -82,11 +82,14 @@ fn recover_ensemble(arguments: &Arguments, config: Config) -> Result<ExitCode, M
             return Ok(fail(EXIT_FAILURE, &format!("nothing was changed: {objection}")));
         }
     }
+    if survivor.is_incomplete() && survivor.summary().zxid.0 == 0 {
+        if !arguments.check {
+            return Ok(fail(EXIT_FAILURE, &format!("nothing was changed: {NO_DATA}")));
+        }
+        println!("A recovery would be refused: {NO_DATA}.");
+    }
     if arguments.check {
         return Ok(ExitCode::SUCCESS);
-    }
-    if survivor.is_incomplete() && survivor.summary().zxid.0 == 0 {
-        return Ok(fail(EXIT_FAILURE, NO_DATA));
     }
     stopped.check_recoverable()?;
     if !arguments.yes && !ask_for_confirmation() {

@@ -172,5 +172,7 @@ fn a_member_that_has_received_nothing_is_refused(kind: &ServerKind) -> Result<()
     [0, 2].into_iter().try_for_each(|n| ensemble.stop(n))?;
     let (code, text) = recover(&ensemble, 0, &["--yes"])?;
     ensure!(code == Some(1) && text.contains("has received none since"), "{text}");
+    let (code, text) = recover(&ensemble, 0, &["--check"])?;
+    ensure!(code == Some(0) && text.contains("would be refused: this server has lost"), "{text}");
     Ok(())
 }
