@@ -76,7 +76,7 @@ impl CommonMemberState {
         config: Config,
         state: PersistedState,
         (mut admission, mut journal, accept): (AdmissionState, JournalSequencer, u16),
-        rng: Rng,
+        mut rng: Rng,
         now: Time,
         out: &mut Vec<Output>,
     ) -> Result<CommonMemberState, String> {
@@ -94,7 +94,13 @@ impl CommonMemberState {
         let (configuration_parser, chosen) = (config.names, chosen.cast_unsigned());
         let inputs =
             LogRecoveryInputs { base, slots, applied, chosen, retention, configuration_parser };
-        let log = Log::recover(inputs, out)?;
+        let mut log = Log::recover(inputs, out)?;
+        let logged = &log.members().1.configuration;
+        if let Some(file) = admission.adopt_edited_file(logged, &mut rng, &mut journal, out) {
+            let mut origin = Vec::new();
+            MembersAndQuorums { configuration: file.clone(), accept }.encode(&mut origin);
+            log.set_initial_members(&origin, &mut journal, out);
+        }
         let promised = Ballot { round: round.cast_unsigned(), node: NodeId(node.cast_unsigned()) };
         admission.set_origin(log.initial_members().unwrap_or_default(), log.last_slot() > 0);
         admission.set_write_quorum(config.accept);

@@ -66,20 +66,20 @@ impl CommonMemberState {
         config: Config,
         state: PersistedState,
         (mut admission, mut journal): (AdmissionState, JournalSequencer),
-        rng: Rng,
+        mut rng: Rng,
         now: Time,
         out: &mut Vec<Output>,
     ) -> Result<CommonMemberState, String> {
         let PersistedState { term, vote, vote_term, bases, slots, applied, history, .. } = state;
         let stored = StoredLog { bases, slots, applied };
-        let log =
+        let mut log =
             Log::open(stored, &config.initial, config.limits, config.names, &mut journal, out)?;
         let vote = (vote_term == term && term > 0).then_some(NodeId(vote.cast_unsigned()));
         let term = term.cast_unsigned();
         if log.last_term() > term {
             return Err(format!("the log ends in term {}, the member in {term}", log.last_term()));
         }
-        admission.set_origin(log.initial_configuration().unwrap_or_default(), log.last_index() > 0);
+        log.initialize_origin(&mut admission, &mut rng, &mut journal, out);
         let votes = admission.may_vote();
         let links =
             PeerLinks::new(config.me, config.cluster, config.limits.link_limits(), admission);

@@ -222,19 +222,15 @@ impl Replica {
         config: Config,
         (state, mut admission, mut journal): (PersistedState, AdmissionState, JournalSequencer),
         addresses: BTreeMap<NodeId, Addresses>,
-        rng: Rng,
+        mut rng: Rng,
         now: Time,
         out: &mut Vec<Output>,
     ) -> Result<Replica, CorruptLogError> {
         let PersistedState { ring, epoch, history, bases, slots, applied, .. } = state;
         let (stored, names) = (StoredLog { bases, slots, applied }, |_: &[u8]| None);
-        let recovered_journal =
-            Log::open(stored, &config.initial, config.limits, names, &mut journal, out);
-        let recovered_journal = recovered_journal.map_err(CorruptLogError)?;
-        admission.set_origin(
-            recovered_journal.initial_configuration().unwrap_or_default(),
-            recovered_journal.last_index() > 0,
-        );
+        let log = Log::open(stored, &config.initial, config.limits, names, &mut journal, out);
+        let mut log = log.map_err(CorruptLogError)?;
+        log.initialize_origin(&mut admission, &mut rng, &mut journal, out);
         let is_lost = !admission.may_vote();
         let mut links =
             PeerLinks::new(config.me, config.cluster, config.limits.link_limits(), admission);
@@ -244,15 +240,15 @@ impl Replica {
         // Pair the configuration with the commit index, not with the index that introduced the
         // configuration. Members compare these indexes, so the configuration of the most up-to-date
         // member wins.
-        let decided = recovered_journal.committed();
-        let members = (decided, Arc::clone(recovered_journal.configuration_at(decided)));
-        let ring_config = config.ring_config(recovered_journal.configuration().1);
+        let decided = log.committed();
+        let members = (decided, Arc::clone(log.configuration_at(decided)));
+        let ring_config = config.ring_config(log.configuration().1);
         let reserved = admission::skip_ring_numbers(reserved, rng.clone());
         let ring = Ring::start(ring_config, reserved, now, &mut ring_outputs);
         let mut replica = Replica {
             config,
             ring,
-            log: recovered_journal,
+            log,
             journal,
             links,
             announcements: BTreeMap::new(),

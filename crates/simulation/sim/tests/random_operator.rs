@@ -48,6 +48,15 @@ fn a_single_voter_dials_the_voters_that_it_waits_for() {
     });
 }
 
+/// The only voter cannot dial, and the first files of the new members did not list it.
+#[test]
+fn empty_members_dial_by_their_corrected_files() {
+    let seed = 812_013_843_624;
+    campaign(seed..seed + 1, 1, |seed| {
+        ensemble_options_for(EngineKind::Totem, seed).with_random_operator(seed)
+    });
+}
+
 /// A removed voter restarts with the new file after a power loss, so its old connection never
 /// closed.
 #[test]

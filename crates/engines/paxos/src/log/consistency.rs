@@ -18,7 +18,7 @@ impl Log {
         Some(bytes.into())
     }
 
-    /// Replaces the initial configuration of an empty log with a peer's. Returns whether it did.
+    /// Replaces the initial configuration of an empty log. Returns whether it did.
     pub(crate) fn set_initial_members(
         &mut self,
         origin: &[u8],

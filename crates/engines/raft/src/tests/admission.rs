@@ -183,6 +183,27 @@ fn a_half_open_connection_to_a_wiped_disk_founds_nothing() {
 }
 
 #[test]
+fn an_empty_member_with_other_voters_is_no_longer_a_founder() {
+    for (voters, is_founder) in [([1, 2, 3], true), ([1, 2, 4], false)] {
+        let mut cluster = prepared(&[1, 2, 3]);
+        [1, 2].into_iter().for_each(|id| cluster.start(id));
+        cluster.advance_time(ms(1_000));
+        // Member 1 does not notice the crash, and founds the ensemble with member 2.
+        cluster.isolate(2);
+        cluster.crash(2);
+        cluster.advance_time(ms(3_000));
+        cluster.setup.initial = sim_kit::cluster::configuration(&voters, &[]);
+        cluster.start(2);
+        cluster.advance_time(ms(100));
+        cluster.restart(2);
+        cluster.heal_and_reset_links();
+        cluster.advance_time(ms(3_000));
+        assert!(identity(&cluster, 2).is_some());
+        assert_eq!(votes(&cluster, 2), is_founder);
+    }
+}
+
+#[test]
 fn founders_that_saw_different_quorums_elect_a_leader() {
     let mut cluster = prepared(&[1, 2, 3, 4]);
     [(1, 2), (3, 4), (2, 4)].into_iter().for_each(|(one, other)| cluster.block_between(one, other));

@@ -6,11 +6,12 @@
 //! They resume when that voter joins with an empty disk.
 
 use super::{AdmissionOutputs, AdmissionState, PeerIntroductions, registers};
-use crate::configuration::is_wildcard;
-use crate::identity::{EnsembleIdentity, IdentityStage, TOKENS_MAX};
+use crate::configuration::{Configuration, is_wildcard};
+use crate::identity::{EnsembleIdentity, IdentityStage, TOKENS_MAX, new_disk_token};
 use crate::introduction::{MemberIntroduction, VotersAndLearners};
-use base::{NodeId, Time};
-use broadcast::{BootstrapPolicy, RecoveredJournal};
+use crate::journal_cursor::JournalSequencer;
+use base::{NodeId, Rng, Time};
+use broadcast::{BootstrapPolicy, Output, RecoveredJournal};
 
 /// The initial voters that have not joined the ensemble. Each set has the bit `id % 64` of each of
 /// its members.
@@ -55,6 +56,31 @@ impl AdmissionState {
         if self.may_found() && bootstrap == BootstrapPolicy::All {
             self.founds_at = Some(now);
         }
+    }
+
+    /// Returns the members of the file, if the engine must make them the initial configuration of
+    /// its log instead of `logged`. That is the case if this member is still empty, and its file has
+    /// changed since the log was created. Founders compare their files, so they would otherwise
+    /// agree on one list of voters and then count votes by different ones.
+    pub fn adopt_edited_file(
+        &mut self,
+        logged: &Configuration,
+        rng: &mut Rng,
+        journal: &mut JournalSequencer,
+        out: &mut Vec<Output>,
+    ) -> Option<&Configuration> {
+        if !self.is_empty() || *logged == self.initial {
+            return None;
+        }
+        // Peers may have counted this disk as a founder with the old voters, and a founder votes
+        // without catching up first.
+        if !logged.voters().eq(self.initial.voters()) {
+            let token = new_disk_token(self.me, rng.next_u64());
+            let effects = &mut AdmissionOutputs { journal, out };
+            self.persist_register(registers::DISK_TOKEN, token, effects);
+            (self.disk_token, self.identity.tokens) = (Some(token), vec![token]);
+        }
+        Some(&self.initial)
     }
 
     pub(super) fn may_found(&self) -> bool {

@@ -1,8 +1,10 @@
 //! How connecting members compare their logs: by initial configuration and by committed entries.
 
 use super::{Entry, EntryPayload, Log, base_record, persist_base};
+use crate::admission::AdmissionState;
 use crate::configuration::Configuration;
 use crate::journal_cursor::JournalSequencer;
+use base::Rng;
 use broadcast::Output;
 use bytes::Bytes;
 use std::sync::Arc;
@@ -26,8 +28,23 @@ impl Log {
         (*index == 0).then(|| base_record(self.base, configuration).configuration)
     }
 
-    /// If the log is empty, replaces its initial configuration with a peer's. Returns whether the
-    /// configuration was replaced.
+    /// Settles the initial configuration at the start of a member, and passes it to `admission`.
+    pub fn initialize_origin(
+        &mut self,
+        admission: &mut AdmissionState,
+        rng: &mut Rng,
+        journal: &mut JournalSequencer,
+        out: &mut Vec<Output>,
+    ) {
+        if let Some(file) = admission.adopt_edited_file(self.configuration().1, rng, journal, out) {
+            let origin = base_record(self.base, file).configuration;
+            self.set_initial_configuration(&origin, journal, out);
+        }
+        let origin = self.initial_configuration().unwrap_or_default();
+        admission.set_origin(origin, self.last_index() > 0);
+    }
+
+    /// If the log is empty, replaces its initial configuration. Returns whether it did.
     pub fn set_initial_configuration(
         &mut self,
         origin: &[u8],

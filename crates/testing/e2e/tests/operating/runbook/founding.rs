@@ -11,6 +11,7 @@ on_each_engine!(
     provisional_ensemble_stops_for_a_voter_with_data_and_resumes_without_it,
     founding_is_explicit_and_happens_once,
     a_single_voter_waits_for_init_too,
+    founders_use_their_current_server_lines,
 );
 
 const NO_QUORUM: &str = "there is no leader yet";
@@ -64,6 +65,32 @@ fn founding_is_explicit_and_happens_once(kind: &ServerKind) -> Result<()> {
     (0..3).try_for_each(|n| ensemble.kill(n))?;
     [0, 1].into_iter().try_for_each(|n| ensemble.replace_disk(n))?;
     start_without_a_quorum(&mut ensemble, &[0, 1])
+}
+
+#[test]
+fn founders_use_their_current_server_lines_over_zab() -> Result<()> {
+    founders_use_their_current_server_lines(&ServerKind::QUORATE)
+}
+
+/// By the lines of its first start, each member would be the only voter.
+fn founders_use_their_current_server_lines(kind: &ServerKind) -> Result<()> {
+    let mut ensemble = prepared(kind, 3)?;
+    for n in 0..3 {
+        ensemble.add_config_line(n, "quorate.bootstrap=never");
+        ensemble.set_listed_members(n, &[n]);
+        ensemble.start(n)?;
+    }
+    for n in 0..3 {
+        ensemble.wait_for_log(n, NO_QUORUM)?;
+        ensemble.stop(n)?;
+        ensemble.set_listed_members(n, &[0, 1, 2]);
+        let init = quorate_command("init")?.arg(ensemble.write_config(n)?).output()?;
+        ensure!(init.status.success(), "{init:?}");
+    }
+    ensemble.start_all()?;
+    let paths = ["/a", "/b", "/c"];
+    (0..3).try_for_each(|n| write(&ensemble, n, paths[n]))?;
+    ensemble.check_all_have_znodes(&paths)
 }
 
 #[test]
