@@ -5,7 +5,6 @@
 //! own. But a recovery skips many epochs, so the epoch shows on which side of it a history is.
 
 use crate::core::CommonMemberState;
-use crate::identity::EnsembleIdentity;
 use crate::state::PeerHistoryReport;
 
 impl CommonMemberState {
@@ -35,13 +34,9 @@ impl CommonMemberState {
 
     /// Whether a leader's epoch suggests a recovery that the leader does not report, as after a
     /// migration or a rollback. Many elections have the same effect, so this is no reason to refuse.
-    pub(crate) fn may_have_missed_recovery(
-        &self,
-        epoch: i64,
-        identity: Option<EnsembleIdentity>,
-    ) -> bool {
-        let is_same_ensemble = identity.is_some_and(|it| self.has_identity(it.number()));
-        !is_same_ensemble && self.current_epoch > 0 && epoch - self.current_epoch >= EPOCH_GAP_MIN
+    /// An equal identity proves nothing, because a leader without one adopts that of a learner.
+    pub(crate) fn may_have_missed_recovery(&self, epoch: i64) -> bool {
+        self.current_epoch > 0 && epoch - self.current_epoch >= EPOCH_GAP_MIN
     }
 }
 

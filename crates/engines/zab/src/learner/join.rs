@@ -110,9 +110,7 @@ impl LearnerState {
         out: &mut Vec<Output>,
     ) -> Result<(), StopFollowingReason> {
         let at = Zxid(packet.zxid);
-        if kind == PacketKind::Snap
-            && member_state.may_have_missed_recovery(self.epoch, self.identity)
-        {
+        if kind == PacketKind::Snap && member_state.may_have_missed_recovery(self.epoch) {
             member_state.back_up_dropped_txns(Zxid::ZERO, out);
         }
         if kind != PacketKind::Ping {

@@ -86,7 +86,7 @@ fn a_new_member_that_crashed_before_it_stored_the_epoch_rejoins() {
 #[test]
 fn a_member_keeps_a_copy_if_its_leader_may_have_been_recovered() {
     for (epoch, identity, copy) in
-        [(3, 0, &["lost"][..]), (3, -77, &["lost"]), (3, 55, &[]), (900, 0, &[])]
+        [(3, 0, &["lost"][..]), (3, -77, &["lost"]), (3, 55, &["lost"]), (900, 0, &[])]
     {
         let mut cluster = recovered();
         cluster.replace_disk(1);
