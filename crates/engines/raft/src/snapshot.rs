@@ -107,8 +107,8 @@ impl Raft {
         );
         state.timers.clear(TimerKind::Fetch);
         state.reset_election_timer(now);
-        if let Role::Follower(follower) = &mut self.role
-            && state.service.snapshot_installed(link)
+        if state.service.snapshot_installed(link)
+            && let Role::Follower(follower) = &mut self.role
         {
             follower.snapshot_installed();
             state.matched = index;

@@ -7,17 +7,17 @@
 use base::Zxid;
 
 /// The position that the service must catch up to. After a snapshot, this value passes through
-/// `Fetched`, `Asked` and `At`. From `Refused`, the next heartbeat returns it to `Fetched`.
+/// `SnapshotInstalled`, `Requested` and `UptoZxid`. From `Refused`, the next heartbeat restarts it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) enum CatchUpTarget {
-    /// The service's state did not come from a leader's snapshot, and the leader has not sent a
+    /// The service's state did not come from a peer's snapshot, and the leader has not sent a
     /// commit index yet. The first commit index will be a sufficient target, because the state
     /// contains only committed entries.
     #[default]
     Unknown,
     /// The service must apply the log up to this index.
     UptoIndex(u64),
-    /// The leader's snapshot is installed. The follower must request the current commit position,
+    /// A peer's snapshot is installed. The follower must request the current commit position,
     /// because positions that it received earlier may precede the end of the snapshot.
     SnapshotInstalled,
     /// The request with this number is in flight.

@@ -28,6 +28,9 @@ pub struct ServiceRoleState {
     /// The last view that the service was given.
     view: ServingRole,
     following: FollowerState,
+    /// Whether a snapshot was installed since the service last served. This outlasts the loss of
+    /// the leader, whose heartbeats from the time of the transfer may still be waiting to be read.
+    has_fuzzy_state: bool,
     /// The number of the last read request. Numbers are never reused, so a late response cannot be
     /// mistaken for the response to a later request.
     reads_sent: u64,
@@ -55,6 +58,7 @@ impl Default for ServiceRoleState {
         ServiceRoleState {
             view: ServingRole::WithoutQuorum,
             following: state,
+            has_fuzzy_state: false,
             reads_sent: 0,
             held_requests,
         }
@@ -102,6 +106,7 @@ impl ServiceRoleState {
         if std::mem::replace(&mut self.view, role) != role {
             out.push(Output::View(role));
         }
+        self.has_fuzzy_state &= !self.is_serving();
     }
 
     /// Stops the service without a change of role, for example during a snapshot or leadership
@@ -169,6 +174,9 @@ impl ServiceRoleState {
     pub fn follow(&mut self, leader: NodeId, link: LinkId, out: &mut Vec<Output>) {
         self.reset(out);
         self.following.leader = Some((leader, link));
+        if self.has_fuzzy_state {
+            self.following.catch_up = CatchUpTarget::SnapshotInstalled;
+        }
     }
 
     /// Reports the loss of the leader in the trace, if this member follows one.
@@ -197,10 +205,8 @@ impl ServiceRoleState {
     /// Records that a snapshot is installed. Returns whether it came from the current leader.
     pub fn snapshot_installed(&mut self, link: LinkId) -> bool {
         let is_from_leader = self.follows(link);
-        if is_from_leader {
-            (self.following.has_fetched, self.following.catch_up) =
-                (true, CatchUpTarget::SnapshotInstalled);
-        }
+        self.following.has_fetched |= is_from_leader;
+        (self.has_fuzzy_state, self.following.catch_up) = (true, CatchUpTarget::SnapshotInstalled);
         is_from_leader
     }
 

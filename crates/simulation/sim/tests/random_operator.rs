@@ -57,6 +57,16 @@ fn empty_members_dial_by_their_corrected_files() {
     });
 }
 
+/// A member loses its leader while it stores a snapshot, and then reads that leader's heartbeats
+/// from the time of the transfer.
+#[test]
+fn old_heartbeats_do_not_let_a_fuzzy_snapshot_serve() {
+    let seed = 72_000_082;
+    campaign(seed..seed + 1, 1, |seed| {
+        ensemble_options_for(EngineKind::Paxos, seed).with_random_operator(seed)
+    });
+}
+
 /// A removed voter restarts with the new file after a power loss, so its old connection never
 /// closed.
 #[test]
