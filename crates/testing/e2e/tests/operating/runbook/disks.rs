@@ -289,7 +289,21 @@ fn with_forgotten_write(kind: &ServerKind, more: usize) -> Result<Ensemble> {
     }
     [1, 2].into_iter().try_for_each(|n| ensemble.start(n))?;
     write(&ensemble, 1, "/b")?;
+    // The pauses can cause elections. If member 1 had a later term, its history could win.
+    while last_served_epoch(&ensemble, 1)? < last_served_epoch(&ensemble, 0)? {
+        [1, 2].into_iter().try_for_each(|n| ensemble.kill(n))?;
+        [1, 2].into_iter().try_for_each(|n| ensemble.start(n))?;
+        write(&ensemble, 1, "/b")?;
+    }
     Ok(ensemble)
+}
+
+/// The epoch or term in which member `n` has last led or followed, according to its log.
+fn last_served_epoch(ensemble: &Ensemble, n: usize) -> Result<Option<u64>> {
+    let log = ensemble.log_text(n)?;
+    let line = log.lines().rfind(|it| it.contains(" leading: ") || it.contains(" following: "));
+    let digits = line.and_then(|it| it.split(' ').find_map(|word| word.strip_prefix("epoch=0x")));
+    Ok(digits.map(|digits| u64::from_str_radix(digits, 16)).transpose()?)
 }
 
 fn a_restarted_member_keeps_the_writes_that_its_leader_lacks(kind: &ServerKind) -> Result<()> {
