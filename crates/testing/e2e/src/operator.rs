@@ -126,7 +126,8 @@ impl Ensemble {
     /// Checks that each of the `others` has the same tree as member `n`, after a sync.
     pub fn check_trees(&self, n: usize, others: impl IntoIterator<Item = usize>) -> Result<()> {
         let read = |n: usize| -> Result<tree::Tree> {
-            let mut tree = load::read_synced_tree(self.address(n))?;
+            // An election may interrupt the read. A difference is never retried.
+            let mut tree = load::with_retries(|| load::read_synced_tree(self.address(n)))?;
             // `/zookeeper/config` differs per member, because each writes it itself when it starts.
             tree.remove(load::OWN_NODE).context("no configuration")?;
             Ok(tree)

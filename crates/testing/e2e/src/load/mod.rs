@@ -13,7 +13,7 @@ mod random_writes;
 mod rounds;
 mod worker;
 
-pub(crate) use rounds::OWN_NODE;
+pub(crate) use rounds::{OWN_NODE, with_retries};
 pub use worker::Worker;
 
 use crate::generate::CommonRequestSet;

@@ -121,7 +121,7 @@ fn trusted_addresses(ensemble: &Ensemble) -> Result<Vec<SocketAddr>> {
 }
 
 /// Retries an attempt until it succeeds or [`READ_TIME_MAX`] has passed.
-fn with_retries<T>(mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
+pub(crate) fn with_retries<T>(mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
     let deadline = Instant::now() + READ_TIME_MAX;
     loop {
         match attempt() {

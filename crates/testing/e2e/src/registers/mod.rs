@@ -9,7 +9,7 @@ mod request;
 mod worker;
 
 use crate::ensemble::{Ensemble, SERVE_TIME_MAX};
-use crate::load::create_open_znode;
+use crate::load::{create_request, with_retries};
 use crate::play::Client;
 use crate::program::Request;
 use anyhow::{Context, Result, bail, ensure};
@@ -20,6 +20,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
+use wire::ErrorCode;
 use worker::{RETRY_INTERVAL, RegisterWorker};
 
 /// How many clients and registers there are, and how clients read.
@@ -128,13 +129,10 @@ impl RegisterLoad {
     /// # Errors
     /// If the first member does not serve.
     pub fn delete_registers(ensemble: &Ensemble, shape: &RegisterLoadOptions) -> Result<()> {
-        ensemble.run_in_namespace(0, || {
-            let mut client = Client::open(ensemble.address(0))?;
-            for path in register_paths(shape).chain([request::ROOT.to_owned()]) {
-                client.call_ok(Request::delete(&path))?;
-            }
-            client.close().map(drop)
-        })
+        let paths = register_paths(shape).chain([request::ROOT.to_owned()]);
+        let requests: Vec<_> = paths.map(|path| Request::delete(&path)).collect();
+        ensemble
+            .run_in_namespace(0, || write_all(ensemble.address(0), &requests, ErrorCode::NoNode))
     }
 
     /// Retries [`RegisterLoad::read_all`] if an election interrupts it.
@@ -179,15 +177,23 @@ impl Drop for RegisterLoad {
 
 /// Creates all registers.
 fn create_registers(address: SocketAddr, shape: &RegisterLoadOptions) -> Result<()> {
-    let mut client = Client::open(address)?;
-    create_open_znode(&mut client, request::ROOT, "")?;
-    let first = request::encode_value(0);
-    let first = String::from_utf8(first)?;
-    for path in register_paths(shape) {
-        create_open_znode(&mut client, &path, &first)?;
-    }
-    client.close()?;
-    Ok(())
+    let first = String::from_utf8(request::encode_value(0))?;
+    let mut requests = vec![create_request(request::ROOT, "")];
+    requests.extend(register_paths(shape).map(|path| create_request(&path, &first)));
+    write_all(address, &requests, ErrorCode::NodeExists)
+}
+
+/// Sends the requests, and starts over if an election interrupts that. `already_applied` is the
+/// error of a request that has succeeded before.
+fn write_all(address: SocketAddr, requests: &[Request], already_applied: ErrorCode) -> Result<()> {
+    with_retries(|| {
+        let mut client = Client::open(address)?;
+        for request in requests {
+            let error = client.call(request.clone())?.0.err;
+            ensure!(error == 0 || error == already_applied.number(), "{request}: {error}");
+        }
+        client.close().map(drop)
+    })
 }
 
 fn register_paths(shape: &RegisterLoadOptions) -> impl Iterator<Item = String> {
