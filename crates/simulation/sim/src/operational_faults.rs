@@ -137,11 +137,12 @@ impl World {
     /// Checks that no leader counts a follower as synced long after it was partitioned away.
     /// Operators rely on that count to proceed with a rolling restart.
     pub(crate) fn check_synced_followers(&self) -> StepResult {
-        if self.now.since(self.healed_at) < self.options.failure_detection_max() {
-            return Ok(());
-        }
-        let states =
-            self.healed_members.iter().filter_map(|member| self.machines[*member].host.as_ref());
+        let states = self.healed_members.iter().filter_map(|member| {
+            // A pause or a slow fsync can outlast the faults, and a stalled leader detects nothing.
+            let machine = &self.machines[*member];
+            let running = self.now.since(self.healed_at.max(machine.stalled_at));
+            machine.host.as_ref().filter(|_| running >= self.options.failure_detection_max())
+        });
         let synced: Vec<_> =
             states.flat_map(|state| state.member.status()).flat_map(|it| it.followers).collect();
         match self

@@ -279,3 +279,9 @@ fn a_new_voter_that_is_ahead_joins_the_next_leader() {
 fn a_slow_fsync_can_outlast_the_faults() {
     assert_seed_passes(EngineKind::Raft, 67_001_879);
 }
+
+/// The leader has been blocked in an fsync since before its follower was cut off.
+#[test]
+fn a_stalled_leader_need_not_detect_a_lost_follower() {
+    assert_seed_passes(EngineKind::Raft, 73_002_377);
+}
