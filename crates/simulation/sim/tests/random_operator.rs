@@ -39,9 +39,9 @@ fn totem_keeps_one_history() {
     keeps_one_history(EngineKind::Totem);
 }
 
-/// A single voter waits for new members whose logs began without it.
+/// A single voter waits for new members whose first files did not list it.
 #[test]
-fn a_single_voter_dials_the_voters_that_it_waits_for() {
+fn a_single_voter_meets_the_voters_that_it_waits_for() {
     let seed = 8_200_131;
     campaign(seed..seed + 1, 1, |seed| {
         ensemble_options_for(EngineKind::Raft, seed).with_random_operator(seed)

@@ -226,6 +226,18 @@ fn founders_that_saw_different_quorums_elect_a_leader() {
 }
 
 #[test]
+fn a_single_voter_dials_a_new_voter_that_cannot_dial() {
+    let mut cluster = founded(&[1]);
+    cluster.setup.initial = sim_kit::cluster::configuration(&[1, 2, 3], &[]);
+    cluster.restart(1);
+    assert!(!votes(&cluster, 1));
+    cluster.net.refuse_dials(2, 1);
+    cluster.start(2);
+    cluster.advance_time(ms(10_000));
+    assert!(votes(&cluster, 1));
+}
+
+#[test]
 fn an_empty_member_that_cannot_dial_joins_its_callers_after_a_while() {
     let mut cluster = founded(&[1, 2, 3]);
     wipe(&mut cluster, 3);

@@ -58,7 +58,7 @@ impl AdmissionState {
     }
 
     /// The members of the file, while this member waits for them. It dials them, because a new
-    /// member whose log began without this one would not dial it.
+    /// member may be unable to dial it.
     pub(crate) fn awaited_members(&self) -> Option<&Configuration> {
         Some(&self.initial).filter(|_| self.only_voter != SoleVoterLogFreshness::Confirmed)
     }
