@@ -39,32 +39,29 @@ fn totem_keeps_one_history() {
     keeps_one_history(EngineKind::Totem);
 }
 
+fn replay(engine: EngineKind, seed: u64) {
+    campaign(seed..seed + 1, 1, |seed| {
+        ensemble_options_for(engine, seed).with_random_operator(seed)
+    });
+}
+
 /// A single voter waits for new members whose first files did not list it.
 #[test]
 fn a_single_voter_meets_the_voters_that_it_waits_for() {
-    let seed = 8_200_131;
-    campaign(seed..seed + 1, 1, |seed| {
-        ensemble_options_for(EngineKind::Raft, seed).with_random_operator(seed)
-    });
+    replay(EngineKind::Raft, 8_200_131);
 }
 
 /// The only voter cannot dial, and the first files of the new members did not list it.
 #[test]
 fn empty_members_dial_by_their_corrected_files() {
-    let seed = 812_013_843_624;
-    campaign(seed..seed + 1, 1, |seed| {
-        ensemble_options_for(EngineKind::Totem, seed).with_random_operator(seed)
-    });
+    replay(EngineKind::Totem, 812_013_843_624);
 }
 
 /// A member loses its leader while it stores a snapshot, and then reads that leader's heartbeats
 /// from the time of the transfer.
 #[test]
 fn old_heartbeats_do_not_let_a_fuzzy_snapshot_serve() {
-    let seed = 72_000_082;
-    campaign(seed..seed + 1, 1, |seed| {
-        ensemble_options_for(EngineKind::Paxos, seed).with_random_operator(seed)
-    });
+    replay(EngineKind::Paxos, 72_000_082);
 }
 
 /// A removed voter restarts with the new file after a power loss, so its old connection never

@@ -8,7 +8,7 @@
 mod request;
 mod worker;
 
-use crate::ensemble::{Ensemble, SERVE_TIME_MAX};
+use crate::ensemble::Ensemble;
 use crate::load::{create_request, with_retries};
 use crate::play::Client;
 use crate::program::Request;
@@ -21,7 +21,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 use wire::ErrorCode;
-use worker::{RETRY_INTERVAL, RegisterWorker};
+use worker::RegisterWorker;
 
 /// How many clients and registers there are, and how clients read.
 #[derive(Clone, Debug)]
@@ -117,7 +117,7 @@ impl RegisterLoad {
         }
         for n in 0..ensemble.size() {
             let address = ensemble.address(n);
-            let session = ensemble.run_in_namespace(n, || self.read_with_retries(address));
+            let session = ensemble.run_in_namespace(n, || with_retries(|| self.read_all(address)));
             sessions.push(session.with_context(|| format!("member {}", n + 1))?);
         }
         let groups = vec![self.shape.size; self.shape.groups];
@@ -133,17 +133,6 @@ impl RegisterLoad {
         let requests: Vec<_> = paths.map(|path| Request::delete(&path)).collect();
         ensemble
             .run_in_namespace(0, || write_all(ensemble.address(0), &requests, ErrorCode::NoNode))
-    }
-
-    /// Retries [`RegisterLoad::read_all`] if an election interrupts it.
-    fn read_with_retries(&self, address: SocketAddr) -> Result<SessionHistory> {
-        let deadline = Instant::now() + SERVE_TIME_MAX;
-        loop {
-            match self.read_all(address) {
-                Err(_) if Instant::now() < deadline => thread::sleep(RETRY_INTERVAL),
-                outcome => return outcome,
-            }
-        }
     }
 
     /// Reads all registers at one member after a sync.
@@ -183,14 +172,19 @@ fn create_registers(address: SocketAddr, shape: &RegisterLoadOptions) -> Result<
     write_all(address, &requests, ErrorCode::NodeExists)
 }
 
-/// Sends the requests, and starts over if an election interrupts that. `already_applied` is the
-/// error of a request that has succeeded before.
+/// Sends the requests, and resumes if an election interrupts that. Only a request whose reply was
+/// lost may fail with `already_applied`.
 fn write_all(address: SocketAddr, requests: &[Request], already_applied: ErrorCode) -> Result<()> {
+    let (mut acknowledged, mut is_in_flight) = (0, false);
     with_retries(|| {
         let mut client = Client::open(address)?;
-        for request in requests {
+        while let Some(request) = requests.get(acknowledged) {
+            let is_retry = std::mem::replace(&mut is_in_flight, true);
             let error = client.call(request.clone())?.0.err;
-            ensure!(error == 0 || error == already_applied.number(), "{request}: {error}");
+            is_in_flight = false;
+            let is_applied = error == 0 || (is_retry && error == already_applied.number());
+            ensure!(is_applied, "{request}: {error}");
+            acknowledged += 1;
         }
         client.close().map(drop)
     })

@@ -44,7 +44,7 @@ pub(super) struct RegisterWorker {
 /// The maximum number of operations drawn for one burst.
 const BURST_MAX: u64 = 6;
 /// The time between two attempts to connect.
-pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 /// The high 32 bits of a value identify the client, so that no two clients write the same value.
 const VALUES_SHIFT: u32 = 32;
 /// Errors after which this connection cannot use the session: the session has expired, or has moved

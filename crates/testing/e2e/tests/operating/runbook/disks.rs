@@ -3,8 +3,8 @@
 use super::{prepared, three, wait_for_voters, write};
 use crate::on_each_engine;
 use anyhow::{Result, ensure};
-use e2e::ensemble::Ensemble;
-use e2e::operator::{copy_directory, wait_until};
+use e2e::ensemble::{Ensemble, SERVE_TIME_MAX};
+use e2e::operator::{copy_directory, wait_until, wait_within};
 use e2e::servers::{ServerKind, quorate_command};
 use std::fs;
 use std::process::{Output, Stdio};
@@ -290,11 +290,14 @@ fn with_forgotten_write(kind: &ServerKind, more: usize) -> Result<Ensemble> {
     [1, 2].into_iter().try_for_each(|n| ensemble.start(n))?;
     write(&ensemble, 1, "/b")?;
     // The pauses can cause elections. If member 1 had a later term, its history could win.
-    while last_served_epoch(&ensemble, 1)? < last_served_epoch(&ensemble, 0)? {
+    wait_within(SERVE_TIME_MAX, "the restored members reach member 1's term", || {
+        if last_served_epoch(&ensemble, 1)? >= last_served_epoch(&ensemble, 0)? {
+            return Ok(true);
+        }
         [1, 2].into_iter().try_for_each(|n| ensemble.kill(n))?;
         [1, 2].into_iter().try_for_each(|n| ensemble.start(n))?;
-        write(&ensemble, 1, "/b")?;
-    }
+        write(&ensemble, 1, "/b").map(|()| false)
+    })?;
     Ok(ensemble)
 }
 
