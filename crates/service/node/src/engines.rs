@@ -254,6 +254,12 @@ pub trait MemberEngine:
         false
     }
 
+    /// Whether the engine delivers the entries that it has recovered only once it has a quorum,
+    /// because it does not store which of them are committed.
+    fn needs_quorum_to_apply_log(&self) -> bool {
+        false
+    }
+
     /// The last position that the ensemble has decided; `None` for a standalone server.
     fn committed(&self) -> Option<Zxid> {
         None

@@ -10,6 +10,7 @@ mod gates;
 mod limits;
 mod perform;
 mod queries;
+mod read_only;
 mod run_ahead;
 mod settings;
 #[cfg(test)]
@@ -93,6 +94,8 @@ pub struct Member<S> {
     /// Whether everything in the tree is known to be committed. This is false after a start until
     /// the member has a role, because the tail of its log may still be discarded.
     is_tree_committed: bool,
+    /// Whether the tree may still be as old as the snapshot from which the member started.
+    has_unapplied_log: bool,
     transfer: IncomingTransferState,
     /// A configuration from a log entry. It is kept here until the member asks the host to persist
     /// it.
@@ -168,6 +171,7 @@ impl<S: SharedTreeAccess> Member<S> {
             shared.write(|tree, _, _| tree.walk_exactly());
         }
         let mut member = Member {
+            has_unapplied_log: engine.needs_quorum_to_apply_log(),
             shared,
             keeper,
             engine,
@@ -358,11 +362,7 @@ impl<S: SharedTreeAccess> Member<S> {
                 self.release_gated_outputs(now);
             }
             self.reply_to_completed_reconfig();
-            if self.engine.is_looking() && !self.transfer.is_in_progress() {
-                self.keeper.leader_search_started(now);
-            } else {
-                self.keeper.leader_found();
-            }
+            self.update_read_only_mode(now);
             self.send_ready_replies(now);
             self.persist_configuration(out);
             self.snapshot_if_wanted(now, out);

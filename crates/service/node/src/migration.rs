@@ -161,10 +161,11 @@ pub enum MigrateError {
         .0.display()
     )]
     Incomplete(PathBuf),
-    /// Another member's tree was only partly installed when the server stopped.
+    /// Another member's tree was only partly installed when the server stopped, or the log lacks
+    /// the transactions that complete a fuzzy snapshot.
     #[error(
-        "{}: a snapshot from the leader is not fully installed: start the server, let it join its \
-         ensemble, stop it, and run this again",
+        "{}: a snapshot is not fully installed, or the log ends before it: start the server, let it \
+         join its ensemble, stop it, and run this again",
         .0.display()
     )]
     HalfInstalled(PathBuf),

@@ -19,7 +19,7 @@ const LOG_LENGTH_MAX: usize = 1024;
 /// The maximum number of transactions during which a tree that was received by state transfer may
 /// stay fuzzy. No server applies this many transactions while it is sending its tree. So if the
 /// received tree has not matched a transaction's digest by then, it has diverged.
-const FUZZY_TXNS_MAX: u32 = 1_000_000;
+pub(crate) const FUZZY_TXNS_MAX: u32 = 1_000_000;
 /// The size in bytes of a stat as digest input.
 const STAT_SIZE: usize = 60;
 /// A node of at most this many bytes is copied into one buffer to compute its digest.

@@ -1,7 +1,7 @@
 //! Which digest a tree must have, and whether it has diverged from the other members' trees.
 
 use crate::change::DigestMismatch;
-use crate::digest::ExpectedDigestPoint;
+use crate::digest::{ExpectedDigestPoint, FUZZY_TXNS_MAX};
 use crate::tree::Tree;
 use base::Zxid;
 
@@ -36,6 +36,28 @@ impl Tree {
         self.digests
             .expected
             .take_if(|expected| matches!(expected, ExpectedDigestPoint::Within(_)));
+    }
+
+    /// Whether the tree came from a snapshot that was written during later transactions than it has
+    /// applied. It can then hold only a part of a multi, or a write without an earlier one.
+    #[must_use]
+    pub fn is_fuzzy(&self) -> bool {
+        match self.digests.expected {
+            None => false,
+            Some(ExpectedDigestPoint::At(end, _)) => self.last_zxid < end,
+            Some(ExpectedDigestPoint::Within(_)) => {
+                self.digests.is_disputed || self.last_zxid < self.restored_zxid_max
+            }
+        }
+    }
+
+    /// Like [`Tree::is_fuzzy`], but also true for a snapshot without a digest that no transaction
+    /// has followed. A later delete or change of an ACL leaves no zxid in such a snapshot.
+    #[must_use]
+    pub fn may_be_fuzzy(&self) -> bool {
+        let is_unverified = self.digests.enabled
+            && matches!(self.digests.expected, Some(ExpectedDigestPoint::Within(FUZZY_TXNS_MAX)));
+        self.is_fuzzy() || (is_unverified && !self.is_exact && self.restored_zxid_max > Zxid::ZERO)
     }
 
     /// True if the tree is not fuzzy and its digest differs from the digest that its last

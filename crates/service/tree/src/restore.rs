@@ -11,7 +11,7 @@ use crate::reserve::PrefaultedMemory;
 use crate::settings::SETTINGS_ACL_ID;
 use crate::tree::{Config, NodeHandle, Tree, data_size};
 use crate::unindexed::{DuplicateNode, UnindexedNodes};
-use crate::{acl_cache, index, quota};
+use crate::{CONFIG_PATH, acl_cache, index, quota};
 use base::{SessionId, Zxid};
 use rustc_hash::FxHashMap;
 use wire::{Acl, AuthId, NodeRecord, OPEN_ACL_ID};
@@ -119,6 +119,11 @@ impl TreeBuilder {
         digest: Option<PreparedNodeHint>,
     ) -> Result<(), RestoreError> {
         let path = &*node.path;
+        let changed = Zxid(node.stat.mzxid.max(node.stat.pzxid));
+        // The configuration's zxid is its version, which need not be that of a transaction.
+        if changed > self.tree.restored_zxid_max && path != CONFIG_PATH {
+            self.tree.restored_zxid_max = changed;
+        }
         if path.is_empty() {
             return self.add_root(node);
         }

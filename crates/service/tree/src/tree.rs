@@ -46,6 +46,8 @@ pub struct Tree {
     pub(crate) last_zxid: Zxid,
     /// Like `last_zxid`, but not advanced by the beginning of an epoch.
     pub(crate) last_txn: Zxid,
+    /// The highest zxid in the stats of the snapshot from which the tree was built.
+    pub(crate) restored_zxid_max: Zxid,
     /// The total size of all paths and data. The root counts twice, once as "" and once as "/".
     pub(crate) size: u64,
     pub(crate) cursors: TraversalCursors,
@@ -100,6 +102,7 @@ impl Tree {
             digests: DigestTracker::new(config.digest),
             last_zxid: Zxid::ZERO,
             last_txn: Zxid::ZERO,
+            restored_zxid_max: Zxid::ZERO,
             size: 1,
             cursors: TraversalCursors::default(),
             is_exact: false,

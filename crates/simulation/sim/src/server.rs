@@ -222,8 +222,20 @@ impl World {
     fn check_step(&mut self, member: usize) -> StepResult {
         self.check_run_ahead_limit(member)?;
         self.check_applied(member)?;
+        self.check_read_only_tree(member)?;
         self.record_reconfigurations(member);
         Ok(())
+    }
+
+    /// A read-only member's tree may be stale, but must be the state after one transaction.
+    fn check_read_only_tree(&mut self, member: usize) -> StepResult {
+        let machine = &self.machines[member];
+        let Some(state) = &machine.host else { return Ok(()) };
+        if !state.member.keeper().is_read_only() || machine.is_diverged {
+            return Ok(());
+        }
+        let entry = self.logged_history.key_in_history(state.last_zxid(), machine.tip);
+        self.logged_history.record_digest(entry, state.shared.0.borrow().tree.digest())
     }
 
     /// Checks what a serving member has applied against the decided order.

@@ -14,6 +14,7 @@ mod members;
 mod operations;
 mod programs;
 mod random_operator;
+mod read_only;
 mod recipes;
 mod scenarios;
 mod standalone;

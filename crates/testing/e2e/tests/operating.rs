@@ -5,6 +5,7 @@ mod audit;
 mod backups;
 mod failover;
 mod full_disk;
+mod fuzzy_snapshots;
 mod long_log;
 mod migrations;
 mod replacements;

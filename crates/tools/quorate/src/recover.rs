@@ -48,6 +48,9 @@ not fail because of them";
 
 const NO_DATA: &str = "this server has lost its data, and has received none since: recover \
                        another member, or restore a backup";
+const FUZZY_DATA: &str = "this server's snapshot holds parts of transactions that its log lacks: \
+                          recover another member without this one's rank, or restore a backup. \
+                          `quorate backup --from-data` saves this data as it is";
 
 /// Runs the command; results go to stdout, errors to stderr.
 pub(crate) fn run(arguments: &Arguments) -> ExitCode {
@@ -72,21 +75,16 @@ fn recover_ensemble(arguments: &Arguments, config: Config) -> Result<ExitCode, M
         }
         let others = stopped.probe_other_members(&survivor)?;
         print_other_members(&others, &own, ranks);
-        let running = others.reason_not_to_recover();
-        if let Some(objection) = running.as_ref().filter(|_| arguments.check) {
-            println!("A recovery would be refused: {objection}.");
+        let mut objections = Vec::from_iter(others.reason_not_to_recover());
+        objections.extend(unusable_data(&survivor).map(str::to_owned));
+        if arguments.check {
+            objections.drain(..).for_each(|it| println!("A recovery would be refused: {it}."));
         }
-        if let Some(objection) =
-            running.filter(|_| !arguments.check).or(better_survivor(&own, ranks))
-        {
-            return Ok(fail(EXIT_FAILURE, &format!("nothing was changed: {objection}")));
+        objections.extend(better_survivor(&own, ranks));
+        if !objections.is_empty() {
+            let objections = objections.join("; ");
+            return Ok(fail(EXIT_FAILURE, &format!("nothing was changed: {objections}")));
         }
-    }
-    if survivor.is_incomplete() && survivor.summary().zxid.0 == 0 {
-        if !arguments.check {
-            return Ok(fail(EXIT_FAILURE, &format!("nothing was changed: {NO_DATA}")));
-        }
-        println!("A recovery would be refused: {NO_DATA}.");
     }
     if arguments.check {
         return Ok(ExitCode::SUCCESS);
@@ -105,6 +103,14 @@ fn recover_ensemble(arguments: &Arguments, config: Config) -> Result<ExitCode, M
     Ok(ExitCode::SUCCESS)
 }
 
+fn unusable_data(survivor: &SurvivorData) -> Option<&'static str> {
+    if survivor.is_incomplete() && survivor.summary().zxid.0 == 0 {
+        Some(NO_DATA)
+    } else {
+        survivor.is_fuzzy().then_some(FUZZY_DATA)
+    }
+}
+
 fn print_survivor(survivor: &SurvivorData) {
     if survivor.is_interrupted() {
         return println!(
@@ -120,6 +126,9 @@ fn print_survivor(survivor: &SurvivorData) {
         println!(
             "This server was still catching up after losing its data: it may lack many writes."
         );
+    }
+    if survivor.may_be_fuzzy() {
+        println!("No digest confirms this server's snapshot: it may hold parts of later writes.");
     }
     println!("Other members that return with their old data are refused.");
     println!("If a quorum of them returns, it forms a second ensemble: keep them stopped.");

@@ -344,6 +344,10 @@ impl<E: JournalEngine> MemberEngine for JournalEngineAdapter<E> {
         self.engine.leader().is_none()
     }
 
+    fn needs_quorum_to_apply_log(&self) -> bool {
+        !E::STORES_COMMIT_POSITION
+    }
+
     fn committed(&self) -> Option<Zxid> {
         Some(self.engine.committed_zxid())
     }

@@ -16,6 +16,9 @@ pub(super) trait JournalEngine:
     /// Whether the engine orders transactions or requests.
     const ORDER: OrderingMode = OrderingMode::Transactions;
 
+    /// Whether the journal records which of its entries are committed.
+    const STORES_COMMIT_POSITION: bool = false;
+
     /// Notifies the engine that the service has applied a reconfiguration. Only needed by engines
     /// that cannot recognize a reconfiguration in a log entry.
     fn reconfigure(&mut self, target: Configuration) {

@@ -15,6 +15,8 @@ use wire::quorum::Membership;
 engine_config!(PaxosConfig, Paxos, "Paxos", names = reconfiguration_in);
 
 impl JournalEngine for Paxos {
+    const STORES_COMMIT_POSITION: bool = true;
+
     delegate!(leader);
 
     fn log_view(&self, count: u64, summarize: SummarizeItem) -> Option<Vec<LogEntryDescription>> {

@@ -70,6 +70,20 @@ fn there_is_no_read_only_mode_while_a_state_arrives() {
 }
 
 #[test]
+fn there_is_no_read_only_mode_until_the_log_completes_a_fuzzy_snapshot() {
+    let read_only_after = Some(Duration::ZERO);
+    let config = keeper::Config { read_only_after, alone: false, ..keeper::Config::standalone() };
+    let (mut member, shared) = start(config, vec![Output::View(ServingRole::WithoutQuorum)]);
+    shared.write(|tree, _, _| tree.expect_digest(Zxid(2), 0));
+    member.handle(NOW, Input::Durable { upto: Lsn(2), wall: WALL }, &mut Vec::new());
+    for (n, is_read_only) in [(1, false), (2, true)] {
+        commit(&mut member, NOW, n);
+        member.handle(NOW, Input::TimerExpired { wall: WALL }, &mut Vec::new());
+        assert_eq!(member.keeper().is_read_only(), is_read_only, "after {n}");
+    }
+}
+
+#[test]
 fn link_is_closed_if_too_much_arrives_while_a_received_tree_is_written() {
     let (mut member, _) = start(keeper::Config::standalone(), Vec::new());
     member.set_transfer_backlog_max(1000);

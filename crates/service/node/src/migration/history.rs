@@ -46,10 +46,19 @@ impl<D: Disk> PointInTimeReader<'_, D> {
     /// # Errors
     /// As for [`PointInTimeReader::latest_state`].
     pub fn state_after_zxid(&self, zxid: Zxid) -> Result<Option<Tree>, MigrateError> {
-        if !self.snapshots()?.iter().any(|snapshot| *snapshot <= zxid) {
-            return Ok(None);
+        let mut snapshots = self.snapshots()?.into_iter().filter(|snapshot| *snapshot <= zxid);
+        let Some(newest) = snapshots.next() else { return Ok(None) };
+        let tree = self.replay_from(newest, zxid)?;
+        if !tree.as_ref().is_some_and(Tree::is_fuzzy) {
+            return Ok(tree);
         }
-        let (tree, mut items) = self.after_snapshot(zxid)?;
+        // That snapshot was still being written at `zxid`. The journal may no longer reach back to
+        // the previous one; the caller then sees that the tree is fuzzy.
+        Ok(snapshots.next().and_then(|previous| self.replay_from(previous, zxid).ok()?).or(tree))
+    }
+
+    fn replay_from(&self, snapshot: Zxid, zxid: Zxid) -> Result<Option<Tree>, MigrateError> {
+        let (tree, mut items) = self.after_snapshot(snapshot)?;
         items.retain(|(at, _)| *at <= zxid);
         Ok(Some(self.replay_entries(tree, items)?).filter(|tree| tree.last_zxid() == zxid))
     }
@@ -68,7 +77,11 @@ impl<D: Disk> PointInTimeReader<'_, D> {
                 |(_, item): &(Zxid, ItemBytes)| self.write_path().entry_time(item) > Some(time.0);
             items.truncate(items.iter().position(is_later).unwrap_or(items.len()));
             if !items.is_empty() {
-                return self.replay_entries(tree, items).map(Some);
+                let zxid = match self.replay_entries(tree, items)? {
+                    tree if tree.is_fuzzy() => tree.last_zxid(),
+                    tree => return Ok(Some(tree)),
+                };
+                return self.state_after_zxid(zxid);
             }
         }
         Ok(None)

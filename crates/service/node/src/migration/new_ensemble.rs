@@ -58,6 +58,18 @@ impl SurvivorData {
         self.source.is_lost
     }
 
+    /// Whether the data holds parts of transactions that are not in its log.
+    #[must_use]
+    pub fn is_fuzzy(&self) -> bool {
+        self.source.tree.is_fuzzy()
+    }
+
+    /// Whether nothing rules out [`SurvivorData::is_fuzzy`].
+    #[must_use]
+    pub fn may_be_fuzzy(&self) -> bool {
+        self.source.tree.may_be_fuzzy()
+    }
+
     /// Whether an earlier call was interrupted, and has changed the data already.
     #[must_use]
     pub fn is_interrupted(&self) -> bool {

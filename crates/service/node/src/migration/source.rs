@@ -130,6 +130,9 @@ impl EngineMigration {
                 dirs.snapshots()
             }));
         }
+        if tree.is_fuzzy() && strictness == ReadStrictness::Strict {
+            return Err(MigrateError::HalfInstalled(dirs.snapshots()));
+        }
         let mismatches = tree.digest_mismatches();
         if mismatches > 0 {
             return Err(MigrateError::Digest { dir: dirs.snapshots(), mismatches });

@@ -1,5 +1,6 @@
 //! Migrates data between engines, including on disks that fail partway through.
 
+mod history;
 mod rescue;
 
 use super::{

@@ -111,6 +111,7 @@ impl WritePath for ReplicatedRequests {
         tree: &mut Tree,
         items: Vec<(Zxid, ItemBytes)>,
     ) -> Result<(), Zxid> {
+        tree.walk_exactly(); // as on a running member
         keeper::replay(keeper, tree, items)
     }
 }

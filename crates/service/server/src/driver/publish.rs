@@ -78,6 +78,12 @@ impl MemberDriver {
             let reads_only = self.member.keeper().is_read_only();
             self.role_tracker.set_read_only(reads_only.then(|| self.clock.now()));
         }
+        if matches!(event, Event::Ensemble(Happening::ElectionStalled { .. }))
+            && self.member.keeper().config().read_only_after.is_some()
+            && let Some(reason) = self.member.read_only_refusal()
+        {
+            tracing::warn!(reason, "this member does not enter read-only mode");
+        }
         let moves = matches!(
             event,
             Event::Ensemble(_)

@@ -384,6 +384,29 @@ proptest! {
         prop_assert_eq!(dump(&restored), dump(&live.tree));
     }
 
+    #[test]
+    fn a_partly_replayed_snapshot_is_exact_or_says_that_it_is_fuzzy(
+        before in proptest::collection::vec((1i64..4, op(good_path().boxed())), 0..60),
+        during in proptest::collection::vec((1i64..4, op(good_path().boxed()), 0usize..4), 0..60),
+        has_digest: bool,
+    ) {
+        let mut live = LiveTree::new();
+        before.into_iter().for_each(|(session, op)| live.run(session, op));
+        let (traversal, builder) = live.walk(during);
+        let (end, digest) = live.tree.digest_applied();
+        let mut tree = builder.finish(traversal.start).unwrap();
+        if has_digest { tree.expect_digest(end, digest); } else { tree.expect_fuzzy(); }
+        for bytes in &live.log[traversal.start.0 as usize - 1..] {
+            let record = TxnRecord::decode(bytes).unwrap();
+            if record.header.zxid > traversal.start.0 {
+                tree.replay(&record);
+                prop_assert_eq!(tree.may_be_fuzzy(), tree.is_fuzzy());
+            }
+            prop_assert!(tree.may_be_fuzzy() || tree.digest() == record.digest.unwrap().tree);
+        }
+        prop_assert!(!tree.is_fuzzy());
+    }
+
     /// A replayed request gives the same result only if the tree is exactly the same as when the
     /// request was first executed.
     #[test]

@@ -17,14 +17,18 @@ on_each_engine!(
 );
 
 /// Runs `quorate recover`. Returns its exit code and output.
-fn recover(ensemble: &Ensemble, n: usize, flags: &[&str]) -> Result<(Option<i32>, String)> {
+pub(super) fn recover(
+    ensemble: &Ensemble,
+    n: usize,
+    flags: &[&str],
+) -> Result<(Option<i32>, String)> {
     let mut command = quorate_command("recover")?;
     let output =
         command.arg(ensemble.write_config(n)?).args(flags).stdin(Stdio::null()).output()?;
     Ok((output.status.code(), String::from_utf8([output.stdout, output.stderr].concat())?))
 }
 
-fn started(kind: &ServerKind) -> Result<Ensemble> {
+pub(super) fn started(kind: &ServerKind) -> Result<Ensemble> {
     let mut config = faults::config();
     config.lines.push("standaloneEnabled=false".to_owned());
     config.lines.extend((*kind != ServerKind::QUORATE).then(|| format!("engine={kind}")));

@@ -71,7 +71,13 @@ pub(crate) fn run(arguments: &BackupArguments) -> Result<()> {
         None => arguments.file.clone(),
     })?;
     let snapshot = arguments.read_state(&target)?;
-    if !snapshot.is_exact {
+    if !snapshot.is_exact && arguments.from_data.is_some() {
+        eprintln!(
+            "quorate: no digest confirms the state after {}: the backup may hold parts of other \
+             transactions; prefer the files of a member that is in sync",
+            snapshot.zxid
+        );
+    } else if !snapshot.is_exact {
         eprintln!(
             "quorate: the tree kept changing: writes made just before {} may be only partly \
              included; --from-data gives an exact state",

@@ -22,6 +22,7 @@ use storage::{
     DataDirs, Error, LogReader, LogWriterState, ReadOptions, RecoveryOptions, RestoreError,
     last_logged, list_logs, list_snapshots,
 };
+use tree::Tree;
 use wire::{FileHeader, TxnHeader};
 
 /// The maximum record size, in bytes. It is generous because the limit of the server that wrote the
@@ -59,7 +60,11 @@ pub(crate) fn read_state(
             match last_logged(&disk, &logs, READ_OPTIONS)? {
                 Some(last) if last >= newest.zxid => last,
                 // The logs hold nothing after the snapshot, so there is nothing to replay over it.
-                Some(_) | None => return load(&newest.path, Some(newest.zxid)),
+                Some(_) | None => {
+                    let mut snapshot = load(&newest.path, Some(newest.zxid))?;
+                    snapshot.is_exact &= !snapshot.tree.may_be_fuzzy();
+                    return Ok(snapshot);
+                }
             }
         }
     };
@@ -95,8 +100,12 @@ fn state_from_journal(
     let tree = tree.ok_or_else(|| {
         anyhow!("{}: the snapshots and the journal do not cover that point in time", logs.display())
     })?;
-    let (zxid, is_exact) = (tree.last_zxid(), tree.digest_mismatches() == 0);
-    Ok(TreeSnapshot { tree, zxid, is_exact, partial: None })
+    Ok(replayed_state(tree.last_zxid(), tree))
+}
+
+fn replayed_state(zxid: Zxid, tree: Tree) -> TreeSnapshot {
+    let is_exact = tree.digest_mismatches() == 0 && !tree.may_be_fuzzy();
+    TreeSnapshot { tree, zxid, is_exact, partial: None }
 }
 
 /// Rebuilds the tree exactly as it was after transaction `at`.
@@ -119,8 +128,7 @@ fn replay_to_zxid(disk: &ReadOnlyDisk, dirs: &DataDirs, at: Zxid) -> Result<Tree
             ),
             Err(error) => return Err(error.into()),
         };
-    let is_exact = tree.digest_mismatches() == 0;
-    Ok(TreeSnapshot { tree, zxid: at, is_exact, partial: None })
+    Ok(replayed_state(at, tree))
 }
 
 /// Builds the error for a zxid whose state cannot be rebuilt. The message says which range the logs

@@ -92,10 +92,13 @@ pub(crate) fn load(path: &Path, begun: Option<Zxid>) -> Result<TreeSnapshot> {
         }
     }
     let last = trailer.last_zxid.or(begun).unwrap_or(latest);
-    let tree = builder.finish(last).with_context(name)?;
+    let mut tree = builder.finish(last).with_context(name)?;
     let digest = trailer
         .digest
         .filter(|digest| digest.version == TxnDigest::VERSION && digest.tree == tree.digest());
+    if digest.is_none() {
+        tree.expect_fuzzy();
+    }
     // Prefer the digest's zxid to `last`. The server computed the digest after it had read all
     // nodes, so transactions that it applied later are not in the file. But use `last` if the
     // digest is from another epoch, because the start of a new epoch has no digest of its own.

@@ -1,0 +1,96 @@
+//! A member without a quorum whose snapshot is not the state that clients last saw.
+
+use super::survivors::{recover, started};
+use anyhow::{Context, Result, ensure};
+use e2e::ensemble::Ensemble;
+use e2e::operator::wait_until;
+use e2e::raw;
+use e2e::servers::{ServerKind, quorate_command};
+use storage::{Compression, SnapshotWriter, StdDisk, list_snapshots};
+use wire::{NodeRecord, OPEN_ACL_ID, StatPersisted};
+
+fn stopped(kind: &ServerKind) -> Result<Ensemble> {
+    let mut ensemble = started(kind)?;
+    ensemble.check_all_have_znodes(&["/a"])?;
+    (0..3).try_for_each(|n| ensemble.stop(n))?;
+    ensemble.add_config_line(0, "readonlymode.enabled=true");
+    Ok(ensemble)
+}
+
+fn is_read_only(ensemble: &Ensemble) -> Result<bool> {
+    Ok(raw::four_letter_word(ensemble.address(0), "isro")? == "ro")
+}
+
+fn check_starts_without_read_only_mode(ensemble: &mut Ensemble) -> Result<()> {
+    ensemble.start(0)?;
+    ensemble.wait_for_log(0, "does not enter read-only mode")?;
+    ensure!(!is_read_only(ensemble)?);
+    Ok(())
+}
+
+/// Replaces member 1's snapshot with one as a state transfer leaves it: without a digest, and with
+/// a write that is not in the log.
+fn write_fuzzy_snapshot(ensemble: &Ensemble, directory: &str) -> Result<()> {
+    let directory = ensemble.data_directory(0).join(directory);
+    let newest = list_snapshots(&StdDisk, &directory)?.into_iter().next().context("no snapshot")?;
+    std::fs::remove_file(&newest.path)?;
+    let mut writer = SnapshotWriter::create(StdDisk, &directory, newest.zxid, Compression::None)?;
+    writer.sessions([].into_iter())?;
+    writer.acls([].into_iter())?;
+    for (path, mzxid) in [("", 0), ("/zookeeper", 0), ("/later", 100 << 32)] {
+        let stat = StatPersisted { mzxid, ..StatPersisted::default() };
+        writer.node(&NodeRecord { path: path.into(), data: None, acl_id: OPEN_ACL_ID, stat })?;
+    }
+    writer.finish(None, None)?;
+    Ok(())
+}
+
+/// Backs up member 1's files. Returns the warnings.
+fn back_up(ensemble: &Ensemble) -> Result<String> {
+    let mut command = quorate_command("backup")?;
+    let output = command.args(["-", "--from-data"]).arg(ensemble.data_directory(0)).output()?;
+    let warnings = String::from_utf8(output.stderr)?;
+    ensure!(output.status.success(), "{warnings}");
+    Ok(warnings)
+}
+
+#[test]
+fn a_snapshot_that_is_ahead_of_the_log_is_not_taken_for_an_exact_state() -> Result<()> {
+    for (kind, directory) in [
+        (ServerKind::QUORATE, "version-2"),
+        (ServerKind::RAFT, "raft/version-2"),
+        (ServerKind::PAXOS, "paxos/version-2"),
+    ] {
+        let mut ensemble = stopped(&kind)?;
+        ensure!(!back_up(&ensemble)?.contains("no digest confirms"), "{kind}");
+        write_fuzzy_snapshot(&ensemble, directory)?;
+        ensure!(back_up(&ensemble)?.contains("no digest confirms"), "{kind}");
+        let (code, text) = recover(&ensemble, 0, &["--yes"])?;
+        ensure!(code == Some(1) && text.contains("that its log lacks"), "{kind}: {text}");
+        let mut migrate = quorate_command("migrate")?;
+        let output = migrate.arg(ensemble.write_config(0)?).args(["--to", "totem"]).output()?;
+        let text = String::from_utf8(output.stderr)?;
+        ensure!(text.contains("the log ends before it"), "{kind}: {text}");
+        check_starts_without_read_only_mode(&mut ensemble)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_restarted_member_does_not_serve_its_snapshot_without_its_log() -> Result<()> {
+    for kind in [ServerKind::RAFT, ServerKind::TOTEM] {
+        let mut ensemble = stopped(&kind)?;
+        check_starts_without_read_only_mode(&mut ensemble)?;
+        ensemble.start_all()?;
+        (1..3).try_for_each(|n| ensemble.kill(n))?;
+        wait_until("the member is read-only", || is_read_only(&ensemble))?;
+    }
+    Ok(())
+}
+
+#[test]
+fn a_restarted_paxos_member_is_read_only() -> Result<()> {
+    let mut ensemble = stopped(&ServerKind::PAXOS)?;
+    ensemble.start(0)?;
+    wait_until("the member is read-only", || is_read_only(&ensemble))
+}
