@@ -164,11 +164,14 @@ fn reports_its_role(engine: &'static [(&'static str, &'static str)]) {
         "zk_peer_state\tleading - broadcast\n",
         "zk_quorum_size\t3\n",
         "zk_learners\t2\n",
-        "zk_cnt_election_time\t1\n",
-        "zk_cnt_leader_unavailable_time\t1\n",
         "zk_proposal_count\t2\n",
     ] {
         assert!(told.contains(line), "{line} in {told}");
+    }
+    // When Paxos members start together, each may lead briefly.
+    let leaders_max = if engine == PAXOS { 3 } else { 1 };
+    for name in ["zk_cnt_election_time", "zk_cnt_leader_unavailable_time"] {
+        assert!((1..=leaders_max).contains(&metric(&told, name)), "{name} in {told}");
     }
     let tries = metric(&told, "zk_looking_count");
     // Over Raft the first election may end without a leader, because votes were split.
@@ -183,8 +186,6 @@ fn reports_its_role(engine: &'static [(&'static str, &'static str)]) {
     ] {
         assert!(told.contains(line), "{line} in {told}");
     }
-    // When Paxos members start together, each may lead briefly.
-    let leaders_max = if engine == PAXOS { 3 } else { 1 };
     for name in ["zk_cnt_follower_sync_time", "zk_cnt_unavailable_time"] {
         assert!((1..=leaders_max).contains(&metric(&told, name)), "{name} in {told}");
     }

@@ -1,6 +1,7 @@
 //! Crashes, duplicate names, and agents that leave.
 
-use super::Agent;
+use super::{Agent, eventually};
+use crate::command;
 use quorate_test::Server;
 use rustix::process::Signal;
 
@@ -60,6 +61,12 @@ fn a_ttl_expires_while_its_dead_agent_still_appears_connected() {
     let mut agent = Agent::started("a", &ensemble);
     agent.put("kv/ready", "");
     let other = Agent::started("other", &(ensemble + &agent.join()));
+    // An agent that dies while it takes its lease blocks the semaphore for its `session_grace`.
+    eventually("both agents are reapers", || {
+        let stat = ["shell", "-server", server.address(), "stat", "/consul/reapers/leases"];
+        let stat = String::from_utf8(command(&stat).output().unwrap().stdout).unwrap();
+        Some(stat).filter(|stat| !stat.contains("numChildren = 2"))
+    });
     let created = agent.put("session/create", r#"{"TTL":"10s","Checks":[]}"#);
     let id = created.split('"').nth(3).unwrap();
     assert_eq!(agent.put(&format!("kv/lock?acquire={id}"), ""), "true");
