@@ -24,7 +24,7 @@ mod plan;
 mod progress;
 mod restore;
 mod retention;
-mod snapshot;
+pub(crate) mod snapshot;
 mod subtree;
 
 pub use create::BackupArguments;

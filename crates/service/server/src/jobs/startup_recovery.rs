@@ -104,6 +104,13 @@ pub(crate) fn recover<D: Disk>(
         (found.tree, found.restored, start)
     } else {
         let found = recover_with_progress(disk, &dirs, options, tree, snapshot, told)?;
+        // ZooKeeper starts on such data too, and no other member could complete it.
+        if found.tree.is_fuzzy() {
+            tracing::warn!(
+                "the log ends before the snapshot, so transactions may be applied in part; see \
+                 \"Incomplete snapshots\" in docs/operating/backup.md"
+            );
+        }
         (found.tree, found.restored, RecoveredMemberState::default())
     };
     let times = RecoveryTimes { snapshot: loaded - started, replay: loaded.elapsed() };

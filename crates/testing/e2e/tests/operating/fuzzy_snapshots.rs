@@ -6,8 +6,12 @@ use e2e::ensemble::Ensemble;
 use e2e::operator::wait_until;
 use e2e::raw;
 use e2e::servers::{ServerKind, quorate_command};
+use std::path::{Path, PathBuf};
 use storage::{Compression, SnapshotWriter, StdDisk, list_snapshots};
 use wire::{NodeRecord, OPEN_ACL_ID, StatPersisted};
+
+/// A zxid beyond the end of the log.
+const LATER: i64 = 100 << 32;
 
 fn stopped(kind: &ServerKind) -> Result<Ensemble> {
     let mut ensemble = started(kind)?;
@@ -28,30 +32,42 @@ fn check_starts_without_read_only_mode(ensemble: &mut Ensemble) -> Result<()> {
     Ok(())
 }
 
-/// Replaces member 1's snapshot with one as a state transfer leaves it: without a digest, and with
+/// Replaces the newest snapshot with one as a state transfer leaves it: without a digest, and with
 /// a write that is not in the log.
-fn write_fuzzy_snapshot(ensemble: &Ensemble, directory: &str) -> Result<()> {
-    let directory = ensemble.data_directory(0).join(directory);
-    let newest = list_snapshots(&StdDisk, &directory)?.into_iter().next().context("no snapshot")?;
+fn write_fuzzy_snapshot(directory: &Path) -> Result<PathBuf> {
+    let newest = list_snapshots(&StdDisk, directory)?.into_iter().next().context("no snapshot")?;
     std::fs::remove_file(&newest.path)?;
-    let mut writer = SnapshotWriter::create(StdDisk, &directory, newest.zxid, Compression::None)?;
+    let mut writer = SnapshotWriter::create(StdDisk, directory, newest.zxid, Compression::None)?;
     writer.sessions([].into_iter())?;
     writer.acls([].into_iter())?;
-    for (path, mzxid) in [("", 0), ("/zookeeper", 0), ("/later", 100 << 32)] {
+    for (path, mzxid) in [("", 0), ("/zookeeper", 0), ("/later", LATER)] {
         let stat = StatPersisted { mzxid, ..StatPersisted::default() };
         writer.node(&NodeRecord { path: path.into(), data: None, acl_id: OPEN_ACL_ID, stat })?;
     }
-    writer.finish(None, None)?;
-    Ok(())
+    Ok(writer.finish(None, None)?.path)
 }
 
-/// Backs up member 1's files. Returns the warnings.
-fn back_up(ensemble: &Ensemble) -> Result<String> {
-    let mut command = quorate_command("backup")?;
-    let output = command.args(["-", "--from-data"]).arg(ensemble.data_directory(0)).output()?;
-    let warnings = String::from_utf8(output.stderr)?;
-    ensure!(output.status.success(), "{warnings}");
-    Ok(warnings)
+/// Runs a command with these paths at its end. Returns whether it succeeded, and its output.
+fn run(command: &str, flags: &[&str], paths: &[&Path]) -> Result<(bool, String)> {
+    let output = quorate_command(command)?.args(flags).args(paths).output()?;
+    Ok((output.status.success(), String::from_utf8([output.stdout, output.stderr].concat())?))
+}
+
+fn check_tools_report_incomplete_snapshot(data: &Path, snapshot: &Path) -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let (backups, restored) = (directory.path(), &directory.path().join("restored"));
+    let saved = run("backup", &["--from-data"], &[data, backups])?;
+    ensure!(saved.1.contains(&format!("the state after {LATER:#x}")), "{saved:?}");
+    for ((has_succeeded, text), should_succeed) in [
+        (saved, true),
+        (run("backup", &["--keep", "1", "--from-data"], &[data, backups])?, false),
+        (run("backup", &["--at", "2200-01-01T00:00:00Z", "--from-data"], &[data, backups])?, false),
+        (run("inspect", &["verify"], &[data])?, false),
+        (run("restore", &["--data-dir"], &[restored, snapshot])?, true),
+    ] {
+        ensure!(has_succeeded == should_succeed && text.contains("parts of"), "{text}");
+    }
+    Ok(())
 }
 
 #[test]
@@ -62,14 +78,13 @@ fn a_snapshot_that_is_ahead_of_the_log_is_not_taken_for_an_exact_state() -> Resu
         (ServerKind::PAXOS, "paxos/version-2"),
     ] {
         let mut ensemble = stopped(&kind)?;
-        ensure!(!back_up(&ensemble)?.contains("no digest confirms"), "{kind}");
-        write_fuzzy_snapshot(&ensemble, directory)?;
-        ensure!(back_up(&ensemble)?.contains("no digest confirms"), "{kind}");
+        let data = ensemble.data_directory(0);
+        ensure!(run("inspect", &["verify"], &[&data])?.0, "{kind}");
+        let snapshot = write_fuzzy_snapshot(&data.join(directory))?;
+        check_tools_report_incomplete_snapshot(&data, &snapshot).context(kind.to_string())?;
         let (code, text) = recover(&ensemble, 0, &["--yes"])?;
         ensure!(code == Some(1) && text.contains("that its log lacks"), "{kind}: {text}");
-        let mut migrate = quorate_command("migrate")?;
-        let output = migrate.arg(ensemble.write_config(0)?).args(["--to", "totem"]).output()?;
-        let text = String::from_utf8(output.stderr)?;
+        let (_, text) = run("migrate", &["--to", "totem"], &[&ensemble.write_config(0)?])?;
         ensure!(text.contains("the log ends before it"), "{kind}: {text}");
         check_starts_without_read_only_mode(&mut ensemble)?;
     }

@@ -1,14 +1,16 @@
 //! The `backup` command: selects the source of the state, and writes the backup.
 
 use crate::backup::history_point::HistoryPoint;
-use crate::backup::snapshot::{BackupDestination, TreeSnapshot, WrittenBackup, node_count};
+use crate::backup::snapshot::{
+    BackupDestination, INCOMPLETE_TEXT, TreeSnapshot, WrittenBackup, highest_zxid, node_count,
+};
 use crate::backup::{admin, directory, from_nodes, live, retention, subtree};
 use crate::connect::ConnectOptions;
 use anyhow::{Context, Result, ensure};
 use clap::{ArgGroup, Args};
 use std::io::{self, IsTerminal, Write, stdout};
 use std::num::NonZeroUsize;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// Back up the state of an ensemble to a file from which any server can start.
 ///
@@ -71,13 +73,7 @@ pub(crate) fn run(arguments: &BackupArguments) -> Result<()> {
         None => arguments.file.clone(),
     })?;
     let snapshot = arguments.read_state(&target)?;
-    if !snapshot.is_exact && arguments.from_data.is_some() {
-        eprintln!(
-            "quorate: no digest confirms the state after {}: the backup may hold parts of other \
-             transactions; prefer the files of a member that is in sync",
-            snapshot.zxid
-        );
-    } else if !snapshot.is_exact {
+    if !snapshot.is_exact && arguments.from_data.is_none() {
         eprintln!(
             "quorate: the tree kept changing: writes made just before {} may be only partly \
              included; --from-data gives an exact state",
@@ -102,7 +98,7 @@ pub(crate) fn run(arguments: &BackupArguments) -> Result<()> {
 impl BackupArguments {
     fn read_state(&self, target: &BackupDestination) -> Result<TreeSnapshot> {
         let whole = match (&self.from_data, &self.admin, &self.server) {
-            (Some(data), _, _) => directory::read_state(data, self.log_dir.as_deref(), self.at)?,
+            (Some(data), _, _) => self.read_from_files(data)?,
             (None, Some(url), None) => self.read_via_admin(url, target)?,
             (None, Some(url), Some(servers)) => match self.read_via_admin(url, target) {
                 Ok(snapshot) => snapshot,
@@ -115,6 +111,33 @@ impl BackupArguments {
             (None, None, None) => unreachable!("the parser wants one of them"),
         };
         if self.path == "/" { Ok(whole) } else { subtree::extract_subtree(&whole, &self.path) }
+    }
+
+    fn read_from_files(&self, data: &Path) -> Result<TreeSnapshot> {
+        let mut snapshot = directory::read_state(data, self.log_dir.as_deref(), self.at)?;
+        let (data, zxid) = (data.display(), snapshot.zxid);
+        if snapshot.tree.is_fuzzy() {
+            ensure!(
+                self.at.is_none(),
+                "{data}: at {zxid}, {INCOMPLETE_TEXT}: choose a later point"
+            );
+            // A scheduled job must not replace good backups with this one.
+            ensure!(
+                self.keep.is_none(),
+                "{data}: {INCOMPLETE_TEXT}: omit --keep to save it anyway"
+            );
+            eprintln!("quorate: {data}: {INCOMPLETE_TEXT}; prefer a member that is in sync");
+            // A server that starts from the backup must not use the zxids in its stats again.
+            snapshot.zxid = highest_zxid(&snapshot.tree);
+        } else if snapshot.tree.digest_mismatches() > 0 {
+            eprintln!("quorate: {data}: digests do not match: this member may have diverged");
+        } else if !snapshot.is_exact {
+            eprintln!(
+                "quorate: no digest confirms the state after {zxid}; that is normal if nothing was \
+                 written during or since a state transfer, a restore or a migration"
+            );
+        }
+        Ok(snapshot)
     }
 
     fn read_via_admin(&self, url: &str, target: &BackupDestination) -> Result<TreeSnapshot> {

@@ -7,7 +7,7 @@ use crate::backup::install::install_snapshot;
 use crate::backup::live;
 use crate::backup::plan::{PathMapping, RestorePlan, StepDisplay};
 use crate::backup::progress::Progress;
-use crate::backup::snapshot::{TreeSnapshot, load, node_count};
+use crate::backup::snapshot::{INCOMPLETE_TEXT, TreeSnapshot, load, node_count};
 use crate::backup::subtree::{extract_subtree, is_in_subtree};
 use crate::connect::ConnectOptions;
 use crate::connect::chroot_of;
@@ -68,6 +68,11 @@ const ROUNDS_MAX: u32 = 10;
 pub(crate) fn run(arguments: &RestoreArguments) -> Result<()> {
     let is_piped = arguments.file.as_os_str() == "-";
     let snapshot = if is_piped { load_stdin()? } else { load(&arguments.file, None)? };
+    if snapshot.tree.is_fuzzy() {
+        eprintln!("quorate: {}: {INCOMPLETE_TEXT}", arguments.file.display());
+    } else if !snapshot.is_exact {
+        eprintln!("quorate: no digest confirms this snapshot: it may hold parts of transactions");
+    }
     if let Some(partial) = &snapshot.partial {
         check_partial_backup(partial, arguments)?;
     }

@@ -29,6 +29,10 @@ pub(crate) const TREE_CONFIG: Config = Config {
     owners: EphemeralOwnerCodec { extended_types: true, emulate_353_ttl: false },
 };
 
+/// What [`Tree::is_fuzzy`] means to an operator.
+pub(crate) const INCOMPLETE_TEXT: &str =
+    "the snapshot is incomplete: it holds parts of later transactions";
+
 /// A tree, with its position in history and whether it is exact and complete.
 #[allow(missing_debug_implementations)]
 pub(crate) struct TreeSnapshot {
@@ -232,6 +236,15 @@ fn compression_by_name(path: &Path) -> Compression {
 /// The number of nodes. The tree's own count includes the root twice, as ZooKeeper's does.
 pub(crate) fn node_count(tree: &Tree) -> usize {
     tree.node_count() - 1
+}
+
+/// The last transaction that has left a trace in the tree.
+pub(crate) fn highest_zxid(tree: &Tree) -> Zxid {
+    let (mut walk, mut highest) = (tree.begin_stats_walk(), tree.last_zxid());
+    while tree.walk_next(&mut walk, NODES_PER_STEP, &mut |node| {
+        highest = highest.max(Zxid(node.stat.mzxid.max(node.stat.pzxid)));
+    }) {}
+    highest
 }
 
 /// Durably writes a state as a snapshot named after its zxid.

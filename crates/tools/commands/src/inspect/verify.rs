@@ -8,6 +8,7 @@
 //! logs.
 
 use crate::backup::directory;
+use crate::backup::snapshot::INCOMPLETE_TEXT;
 use crate::inspect::disk::InspectionDisk;
 use crate::inspect::kind::FileKind;
 use crate::inspect::snapshot::{OWNER_RULES, SnapshotStats, read_stats, zxid_from_file_name};
@@ -260,6 +261,9 @@ impl Verifier<'_> {
                 "{wrong} digests do not match: the replica has diverged"
             ));
         }
+        if tree.is_fuzzy() {
+            return self.report_problem(INCOMPLETE_TEXT);
+        }
         Ok(writeln!(self.out, "ok   replay: {nodes} nodes, last zxid {last}")?)
     }
 
@@ -313,9 +317,11 @@ impl Verifier<'_> {
                 }
             }
         };
-        let is_good = failure.is_none() && wrong == 0;
+        let is_good = failure.is_none() && wrong == 0 && !tree.is_fuzzy();
         if let Some(error) = failure {
             self.report_problem(&format!("replay: {}", log::error_text(&self.disk, &error)))?;
+        } else if tree.is_fuzzy() {
+            self.report_problem(INCOMPLETE_TEXT)?;
         }
         if wrong > 0 {
             self.report_problem(&format!(
@@ -361,6 +367,9 @@ fn load_snapshot_tree(path: &Path, begun: Zxid) -> Result<Tree> {
         }
     }
     let mut tree = builder.finish(begun).with_context(name)?;
+    if expected.is_none() {
+        tree.expect_fuzzy();
+    }
     if let Some(digest) = expected
         && let Some(mismatch) = tree.expect_digest(digest.zxid, digest.tree)
     {
