@@ -51,6 +51,8 @@ pub(crate) struct SimClient {
     last_xid: i32,
     pub(crate) last_zxid: i64,
     pub(crate) outstanding: VecDeque<(i32, Op)>,
+    /// Whether a connection ended during a `reconfig`, and no request has been answered since.
+    has_unanswered_reconfig: bool,
     input: Vec<u8>,
     record: Option<ConnectionRecord>,
     pub(crate) last_sent: Time,
@@ -274,6 +276,7 @@ impl SimClient {
             let what = format!("expected a reply to {xid}, {op:?}, received {header:?}");
             return Err(Violation::new("reply.order", what));
         }
+        self.has_unanswered_reconfig = false;
         let ReplyHeader { zxid, err, .. } = header;
         let linearizable = self.linearizable && op.reads_znodes();
         let body = codec::read_reply_body(&op, err, &mut reader);
@@ -284,6 +287,13 @@ impl SimClient {
         } else {
             ServerFrameOutcome::State { zxid, linearizable }
         })
+    }
+
+    /// Whether a `reconfig` may still be on its way to the leader. A request that a member has
+    /// forwarded outlives the client's connection.
+    pub(crate) fn has_reconfig_in_flight(&self) -> bool {
+        self.has_unanswered_reconfig
+            || self.outstanding.iter().any(|(_, op)| matches!(op, Op::Reconfig(_)))
     }
 
     /// Whether the client is connected to a read-only server.
@@ -308,6 +318,7 @@ impl SimClient {
     /// Closes the record of the connection after it has ended.
     pub(crate) fn record_disconnect(&mut self, ending: ConnectionEnding) {
         self.phase = ConnectionPhase::Disconnected;
+        self.has_unanswered_reconfig = self.has_reconfig_in_flight();
         self.outstanding.clear();
         self.input.clear();
         // A session opened by a read-only server is known only to that server.

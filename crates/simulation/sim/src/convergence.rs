@@ -5,7 +5,7 @@ use crate::client::{ConnectionPhase, SimClient};
 use crate::events::{Event, StepResult, World};
 use crate::server::LiveServerState;
 use base::Time;
-use sim_kit::checker::{ConnectionEnding, Op, Violation};
+use sim_kit::checker::{ConnectionEnding, Violation};
 use sim_kit::clock::NORMAL_RATE;
 use sim_kit::partition::ordered_pairs;
 use std::time::Duration;
@@ -54,8 +54,7 @@ impl World {
             return core;
         };
         // A request in flight may yet be logged, and then needs a quorum of its new members.
-        let mut in_flight = self.clients.iter().flat_map(|client| &client.outstanding);
-        if in_flight.any(|(_, op)| matches!(op, Op::Reconfig(_))) {
+        if self.clients.iter().any(SimClient::has_reconfig_in_flight) {
             return core;
         }
         let voters = ensemble.setup.voters.len();
