@@ -53,8 +53,12 @@ fn clients_that_do_not_read_are_disconnected_and_a_fast_reader_is_not() {
     stalled.iter_mut().for_each(ask);
     await_metric(&server, "client_limit_refusals", |count| count >= 4);
     ask(&mut fast);
-    assert!((0..40).all(|_| fast.answer().unwrap().header.err == 0));
-    assert!(metric(&server, "connection_buffer_bytes") <= 4 << 20);
+    for _ in 0..40 {
+        assert_eq!(fast.answer().unwrap().header.err, 0);
+        // Each of the two workers may add a reply before it sees that the buffers are full.
+        let bytes = metric(&server, "connection_buffer_bytes");
+        assert!(bytes <= (4 + 2) << 20, "{bytes}");
+    }
     drop(stalled);
     await_metric(&server, "connection_buffer_bytes", |bytes| bytes == 0);
 }
