@@ -1,11 +1,11 @@
 //! A member without a quorum whose snapshot is not the state that clients last saw.
 
-use super::survivors::{recover, started};
+use super::survivors::{recover, run, started};
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
 use e2e::operator::wait_until;
 use e2e::raw;
-use e2e::servers::{ServerKind, quorate_command};
+use e2e::servers::ServerKind;
 use std::path::{Path, PathBuf};
 use storage::{Compression, SnapshotWriter, StdDisk, list_snapshots};
 use wire::{NodeRecord, OPEN_ACL_ID, StatPersisted};
@@ -44,28 +44,21 @@ fn write_fuzzy_snapshot(directory: &Path) -> Result<PathBuf> {
         let stat = StatPersisted { mzxid, ..StatPersisted::default() };
         writer.node(&NodeRecord { path: path.into(), data: None, acl_id: OPEN_ACL_ID, stat })?;
     }
-    Ok(writer.finish(None, None)?.path)
-}
-
-/// Runs a command with these paths at its end. Returns whether it succeeded, and its output.
-fn run(command: &str, flags: &[&str], paths: &[&Path]) -> Result<(bool, String)> {
-    let output = quorate_command(command)?.args(flags).args(paths).output()?;
-    Ok((output.status.success(), String::from_utf8([output.stdout, output.stderr].concat())?))
+    Ok(writer.finish(None, Some(newest.zxid))?.path)
 }
 
 fn check_tools_report_incomplete_snapshot(data: &Path, snapshot: &Path) -> Result<()> {
     let directory = tempfile::tempdir()?;
     let (backups, restored) = (directory.path(), &directory.path().join("restored"));
-    let saved = run("backup", &["--from-data"], &[data, backups])?;
-    ensure!(saved.1.contains(&format!("the state after {LATER:#x}")), "{saved:?}");
-    for ((has_succeeded, text), should_succeed) in [
-        (saved, true),
-        (run("backup", &["--keep", "1", "--from-data"], &[data, backups])?, false),
-        (run("backup", &["--at", "2200-01-01T00:00:00Z", "--from-data"], &[data, backups])?, false),
-        (run("inspect", &["verify"], &[data])?, false),
-        (run("restore", &["--data-dir"], &[restored, snapshot])?, true),
+    for ((code, text), expected) in [
+        (run("backup", &["--from-data"], &[data, backups])?, 0),
+        (run("backup", &["--keep", "1", "--from-data"], &[data, backups])?, 1),
+        (run("backup", &["--at", "2200-01-01T00:00:00Z", "--from-data"], &[data, backups])?, 1),
+        (run("inspect", &["verify"], &[data])?, 1),
+        (run("restore", &["--data-dir"], &[restored, snapshot])?, 0),
     ] {
-        ensure!(has_succeeded == should_succeed && text.contains("parts of"), "{text}");
+        ensure!(code == Some(expected) && text.contains("snapshot is incomplete"), "{text}");
+        ensure!(expected == 1 || text.contains(&format!("the state after {LATER:#x}")), "{text}");
     }
     Ok(())
 }
@@ -79,7 +72,7 @@ fn a_snapshot_that_is_ahead_of_the_log_is_not_taken_for_an_exact_state() -> Resu
     ] {
         let mut ensemble = stopped(&kind)?;
         let data = ensemble.data_directory(0);
-        ensure!(run("inspect", &["verify"], &[&data])?.0, "{kind}");
+        ensure!(run("inspect", &["verify"], &[&data])?.0 == Some(0), "{kind}");
         let snapshot = write_fuzzy_snapshot(&data.join(directory))?;
         check_tools_report_incomplete_snapshot(&data, &snapshot).context(kind.to_string())?;
         let (code, text) = recover(&ensemble, 0, &["--yes"])?;

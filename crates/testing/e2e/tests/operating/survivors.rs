@@ -7,6 +7,7 @@ use e2e::operator::wait_until;
 use e2e::play::Client;
 use e2e::servers::{ServerKind, quorate_command};
 use e2e::{faults, load};
+use std::path::Path;
 use std::process::Stdio;
 use std::thread;
 
@@ -22,9 +23,12 @@ pub(super) fn recover(
     n: usize,
     flags: &[&str],
 ) -> Result<(Option<i32>, String)> {
-    let mut command = quorate_command("recover")?;
-    let output =
-        command.arg(ensemble.write_config(n)?).args(flags).stdin(Stdio::null()).output()?;
+    run("recover", flags, &[&ensemble.write_config(n)?])
+}
+
+/// Runs a command with these paths at its end. Returns its exit code and output.
+pub(super) fn run(command: &str, flags: &[&str], paths: &[&Path]) -> Result<(Option<i32>, String)> {
+    let output = quorate_command(command)?.args(flags).args(paths).stdin(Stdio::null()).output()?;
     Ok((output.status.code(), String::from_utf8([output.stdout, output.stderr].concat())?))
 }
 

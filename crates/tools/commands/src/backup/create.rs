@@ -2,7 +2,7 @@
 
 use crate::backup::history_point::HistoryPoint;
 use crate::backup::snapshot::{
-    BackupDestination, INCOMPLETE_TEXT, TreeSnapshot, WrittenBackup, highest_zxid, node_count,
+    BackupDestination, INCOMPLETE_TEXT, TreeSnapshot, WrittenBackup, node_count,
 };
 use crate::backup::{admin, directory, from_nodes, live, retention, subtree};
 use crate::connect::ConnectOptions;
@@ -127,8 +127,7 @@ impl BackupArguments {
                 "{data}: {INCOMPLETE_TEXT}: omit --keep to save it anyway"
             );
             eprintln!("quorate: {data}: {INCOMPLETE_TEXT}; prefer a member that is in sync");
-            // A server that starts from the backup must not use the zxids in its stats again.
-            snapshot.zxid = highest_zxid(&snapshot.tree);
+            snapshot.raise_zxid_to_stats();
         } else if snapshot.tree.digest_mismatches() > 0 {
             eprintln!("quorate: {data}: digests do not match: this member may have diverged");
         } else if !snapshot.is_exact {

@@ -67,9 +67,10 @@ const ROUNDS_MAX: u32 = 10;
 
 pub(crate) fn run(arguments: &RestoreArguments) -> Result<()> {
     let is_piped = arguments.file.as_os_str() == "-";
-    let snapshot = if is_piped { load_stdin()? } else { load(&arguments.file, None)? };
+    let mut snapshot = if is_piped { load_stdin()? } else { load(&arguments.file, None)? };
     if snapshot.tree.is_fuzzy() {
         eprintln!("quorate: {}: {INCOMPLETE_TEXT}", arguments.file.display());
+        snapshot.raise_zxid_to_stats();
     } else if !snapshot.is_exact {
         eprintln!("quorate: no digest confirms this snapshot: it may hold parts of transactions");
     }

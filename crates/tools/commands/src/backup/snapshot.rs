@@ -46,6 +46,17 @@ pub(crate) struct TreeSnapshot {
     pub(crate) partial: Option<PartialBackupMarker>,
 }
 
+impl TreeSnapshot {
+    /// Raises the zxid of an incomplete snapshot to the highest one in its stats, so that a server
+    /// that starts from it does not use those zxids again.
+    pub(crate) fn raise_zxid_to_stats(&mut self) {
+        let mut walk = self.tree.begin_stats_walk();
+        while self.tree.walk_next(&mut walk, NODES_PER_STEP, &mut |node| {
+            self.zxid = self.zxid.max(Zxid(node.stat.mzxid.max(node.stat.pzxid)));
+        }) {}
+    }
+}
+
 /// Detects the compression of a snapshot from its first bytes, because operators rename files.
 ///
 /// # Errors
@@ -236,15 +247,6 @@ fn compression_by_name(path: &Path) -> Compression {
 /// The number of nodes. The tree's own count includes the root twice, as ZooKeeper's does.
 pub(crate) fn node_count(tree: &Tree) -> usize {
     tree.node_count() - 1
-}
-
-/// The last transaction that has left a trace in the tree.
-pub(crate) fn highest_zxid(tree: &Tree) -> Zxid {
-    let (mut walk, mut highest) = (tree.begin_stats_walk(), tree.last_zxid());
-    while tree.walk_next(&mut walk, NODES_PER_STEP, &mut |node| {
-        highest = highest.max(Zxid(node.stat.mzxid.max(node.stat.pzxid)));
-    }) {}
-    highest
 }
 
 /// Durably writes a state as a snapshot named after its zxid.
