@@ -212,6 +212,44 @@ fn retention_keeps_the_newest_backups_and_all_other_files() -> Result<()> {
 }
 
 #[test]
+fn retention_does_not_replace_data_with_an_empty_tree() -> Result<()> {
+    let start = || Server::start(ServerKind::QUORATE, config());
+    let (full, empty, scratch) = (start()?, start()?, tempfile::tempdir()?);
+    play(full.address(), FIRST)?;
+    play(empty.address(), "ls /\n")?;
+    let to = scratch.path().to_string_lossy();
+    let [full, empty, address] = [
+        format!("--from-data={}", full.data_directory().display()),
+        format!("--from-data={}", empty.data_directory().display()),
+        format!("--server={}", empty.address()),
+    ];
+    for source in [&empty, &address, &full] {
+        run("backup", &[&to, "--keep=1", source], "")?;
+    }
+    let kept = scratch.path().read_dir()?.next().context("a backup")??.path();
+    for source in [&empty, &address] {
+        is_refused("backup", &[&to, "--keep=1", source], "may have lost its data")?;
+    }
+    ensure!(kept.exists() && scratch.path().read_dir()?.count() == 1);
+    Ok(())
+}
+
+#[test]
+fn a_forgotten_log_directory_is_reported() -> Result<()> {
+    let (logs, scratch) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let (to, logs) = (scratch.path().to_string_lossy(), logs.path().to_string_lossy());
+    let lines = vec![format!("dataLogDir={logs}")];
+    let server = Server::start(ServerKind::QUORATE, Config { lines, ..config() })?;
+    play(server.address(), FIRST)?;
+    let (data, cause) = (server.data_directory().display().to_string(), "no transaction log");
+    is_refused("backup", &[&to, "--keep=1", "--from-data", &data], cause)?;
+    let output = try_run("backup", &[&to, "--from-data", &data], "")?;
+    ensure!(output.status.success() && String::from_utf8(output.stderr)?.contains(cause));
+    ensure!(run("inspect", &["verify", &data], "")?.contains(cause));
+    run("backup", &[&to, "--keep=1", "--from-data", &data, "--log-dir", &logs], "").map(drop)
+}
+
+#[test]
 fn a_backup_goes_through_a_pipe() -> Result<()> {
     let start = || Server::start(ServerKind::QUORATE, config());
     let (from, to, scratch) = (start()?, start()?, tempfile::tempdir()?);

@@ -33,16 +33,18 @@ fn check_starts_without_read_only_mode(ensemble: &mut Ensemble) -> Result<()> {
 }
 
 /// Replaces the newest snapshot with one as a state transfer leaves it: without a digest, and with
-/// a write that is not in the log.
+/// a write that is not in the log, whose ACL is not in the snapshot.
 fn write_fuzzy_snapshot(directory: &Path) -> Result<PathBuf> {
     let newest = list_snapshots(&StdDisk, directory)?.into_iter().next().context("no snapshot")?;
     std::fs::remove_file(&newest.path)?;
     let mut writer = SnapshotWriter::create(StdDisk, directory, newest.zxid, Compression::None)?;
     writer.sessions([].into_iter())?;
     writer.acls([].into_iter())?;
-    for (path, mzxid) in [("", 0), ("/zookeeper", 0), ("/later", LATER)] {
+    for (path, mzxid, acl_id) in
+        [("", 0, OPEN_ACL_ID), ("/zookeeper", 0, OPEN_ACL_ID), ("/later", LATER, 7)]
+    {
         let stat = StatPersisted { mzxid, ..StatPersisted::default() };
-        writer.node(&NodeRecord { path: path.into(), data: None, acl_id: OPEN_ACL_ID, stat })?;
+        writer.node(&NodeRecord { path: path.into(), data: None, acl_id, stat })?;
     }
     Ok(writer.finish(None, Some(newest.zxid))?.path)
 }
@@ -50,12 +52,15 @@ fn write_fuzzy_snapshot(directory: &Path) -> Result<PathBuf> {
 fn check_tools_report_incomplete_snapshot(data: &Path, snapshot: &Path) -> Result<()> {
     let directory = tempfile::tempdir()?;
     let (backups, restored) = (directory.path(), &directory.path().join("restored"));
+    let restored = run("restore", &["--data-dir"], &[restored, snapshot])?;
+    let denied = Vec::from_iter(restored.1.lines().filter(|line| line.contains("grants nothing")));
+    ensure!(matches!(denied[..], [line] if line.contains(" /later:")), "{restored:?}");
     for ((code, text), expected) in [
         (run("backup", &["--from-data"], &[data, backups])?, 0),
         (run("backup", &["--keep", "1", "--from-data"], &[data, backups])?, 1),
         (run("backup", &["--at", "2200-01-01T00:00:00Z", "--from-data"], &[data, backups])?, 1),
         (run("inspect", &["verify"], &[data])?, 1),
-        (run("restore", &["--data-dir"], &[restored, snapshot])?, 0),
+        (restored, 0),
     ] {
         ensure!(code == Some(expected) && text.contains("snapshot is incomplete"), "{text}");
         ensure!(expected == 1 || text.contains(&format!("the state after {LATER:#x}")), "{text}");

@@ -1,5 +1,6 @@
 //! The `backup` command: selects the source of the state, and writes the backup.
 
+use crate::backup::directory::NO_LOG_TEXT;
 use crate::backup::history_point::HistoryPoint;
 use crate::backup::snapshot::{
     BackupDestination, INCOMPLETE_TEXT, TreeSnapshot, WrittenBackup, node_count,
@@ -73,6 +74,9 @@ pub(crate) fn run(arguments: &BackupArguments) -> Result<()> {
         None => arguments.file.clone(),
     })?;
     let snapshot = arguments.read_state(&target)?;
+    if arguments.keep.is_some() {
+        retention::check_data_is_not_lost(&arguments.file, &snapshot)?;
+    }
     if !snapshot.is_exact && arguments.from_data.is_none() {
         eprintln!(
             "quorate: the tree kept changing: writes made just before {} may be only partly \
@@ -115,6 +119,7 @@ impl BackupArguments {
 
     fn read_from_files(&self, data: &Path) -> Result<TreeSnapshot> {
         let mut snapshot = directory::read_state(data, self.log_dir.as_deref(), self.at)?;
+        let may_lack_log = self.log_dir.is_none() && directory::has_no_log(data)?;
         let (data, zxid) = (data.display(), snapshot.zxid);
         if snapshot.tree.is_fuzzy() {
             ensure!(
@@ -135,6 +140,10 @@ impl BackupArguments {
                 "quorate: no digest confirms the state after {zxid}; that is normal if nothing was \
                  written during or since a state transfer, a restore or a migration"
             );
+        }
+        if may_lack_log {
+            ensure!(self.keep.is_none(), "{data}: {NO_LOG_TEXT}");
+            eprintln!("quorate: {data}: {NO_LOG_TEXT}");
         }
         Ok(snapshot)
     }

@@ -71,6 +71,21 @@ pub(crate) fn read_state(
     replay_to_zxid(&disk, &dirs, at)
 }
 
+/// What [`has_no_log`] means to an operator.
+pub(crate) const NO_LOG_TEXT: &str = "no transaction log, so writes after the snapshot may be \
+    missing: pass the dataLogDir in --log-dir, or the dataDir if there is no dataLogDir";
+
+/// Whether ZAB's data has snapshots only. Either nothing was written yet, or the log is elsewhere;
+/// the files do not show which. A missing journal is always an error.
+///
+/// # Errors
+/// If the directory cannot be listed.
+pub(crate) fn has_no_log(data: &Path) -> Result<bool> {
+    let disk = ReadOnlyDisk::new(Progress::new("bytes read", 0));
+    let (engine, dirs) = locate_engine_dirs(&disk, data, None)?;
+    Ok(engine == EngineKind::Zab && list_logs(&disk, &dirs.logs())?.is_empty())
+}
+
 fn state_from_journal(
     reader: &PointInTimeReader<'_, ReadOnlyDisk>,
     point: Option<HistoryPoint>,

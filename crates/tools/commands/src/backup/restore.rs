@@ -78,6 +78,9 @@ pub(crate) fn run(arguments: &RestoreArguments) -> Result<()> {
         check_partial_backup(partial, arguments)?;
     }
     let from = arguments.path.as_deref().unwrap_or("/");
+    for path in snapshot.inaccessible_paths().iter().filter(|path| is_in_subtree(path, from)) {
+        eprintln!("quorate: {path}: the ACL grants nothing; only the superuser can change it");
+    }
     if let Some(dir) = &arguments.data_dir {
         let snapshot = if from == "/" { snapshot } else { extract_subtree(&snapshot, from)? };
         // The restored subtree is the whole tree of the new ensemble.

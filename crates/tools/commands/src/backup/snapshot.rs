@@ -10,6 +10,7 @@ use crate::backup::progress::Progress;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use base::Zxid;
 use jute::Encode;
+use std::collections::BTreeSet;
 use std::fs::{self, File, Permissions};
 use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
@@ -54,6 +55,20 @@ impl TreeSnapshot {
         while self.tree.walk_next(&mut walk, NODES_PER_STEP, &mut |node| {
             self.zxid = self.zxid.max(Zxid(node.stat.mzxid.max(node.stat.pzxid)));
         }) {}
+    }
+
+    /// The znodes whose ACL grants nothing. A znode gets such an ACL if its own was first used
+    /// while the snapshot was written, and no log has supplied it.
+    pub(crate) fn inaccessible_paths(&self) -> Vec<String> {
+        let (mut walk, mut paths) = (self.tree.begin_walk(), Vec::new());
+        let denying = walk.acls.iter().filter(|(_, acl)| acl.iter().all(|entry| entry.perms == 0));
+        let denying: BTreeSet<i64> = denying.map(|(id, _)| *id).collect();
+        while self.tree.walk_next(&mut walk, NODES_PER_STEP, &mut |node| {
+            if denying.contains(&node.acl_id) {
+                paths.push(if node.path.is_empty() { "/" } else { &node.path }.to_owned());
+            }
+        }) {}
+        paths
     }
 }
 

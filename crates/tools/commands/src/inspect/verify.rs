@@ -83,7 +83,13 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Inspecti
             ))?;
             false
         }
-        (false, None) => verifier.verify_logs(&log_dir).map(|()| true)?,
+        (false, None) => {
+            verifier.verify_logs(&log_dir)?;
+            if log_path.is_none() && list_logs(&verifier.disk, &log_dir)?.is_empty() {
+                writeln!(verifier.out, "note {}", directory::NO_LOG_TEXT)?;
+            }
+            true
+        }
     };
     match newest {
         None => verifier
