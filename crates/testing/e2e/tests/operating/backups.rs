@@ -1,6 +1,8 @@
 //! Tests every backup method by backing up one server and restoring the backup to another. Backups
 //! move between Quorate and ZooKeeper.
 
+mod retention;
+
 use crate::on_each_engine;
 use crate::operating::admin::{ask, with_admin_server};
 use anyhow::{Context, Result, ensure};
@@ -13,7 +15,7 @@ use e2e::tree::{self, Tree};
 use std::ffi::OsStr;
 use std::io::{Read, Write};
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Output, Stdio};
 
 /// The first writes. Together they use every property that a node can have, except being ephemeral.
@@ -183,71 +185,6 @@ fn the_files_give_a_backup(kind: &ServerKind) -> Result<()> {
 }
 
 on_each_engine!(the_files_give_a_backup);
-
-#[test]
-fn retention_keeps_the_newest_backups_and_all_other_files() -> Result<()> {
-    let (server, scratch) = (Server::start(ServerKind::QUORATE, config())?, tempfile::tempdir()?);
-    let (dir, data) = (scratch.path(), server.data_directory());
-    let others = ["backup-2001-01-01T000000.000Z.gz.pinned", "backup-old.gz", "snapshot.1"];
-    for name in others.into_iter().chain(["backup-2001-01-01T000000.000Z.gz"]) {
-        std::fs::write(dir.join(name), "")?;
-    }
-    let (to, data) = (dir.to_string_lossy(), data.to_string_lossy());
-    let mut written = Vec::new();
-    for script in [FIRST, "create /second\n", LATER] {
-        play(server.address(), script)?;
-        let output = run("backup", &[&to, "--keep", "2", "--from-data", &data], "")?;
-        written.push(PathBuf::from(output.split_once(": ").context("a path")?.0));
-    }
-    is_refused("backup", &[&to, "--keep", "1", "--from-data", &to], "not a data directory")?;
-    is_refused("backup", &["-", "--keep", "1", "--from-data", &data], "an existing directory")?;
-    let kept = [&written[1..], &others.map(|name| dir.join(name))].concat();
-    ensure!(kept.iter().all(|path| path.exists()) && dir.read_dir()?.count() == kept.len());
-    starts_from(&written[2], ServerKind::QUORATE, &see(server.address())?)?;
-    // The new backup stays even if the clock has been set back.
-    std::fs::rename(&written[2], dir.join("backup-2999-01-01T000000.000Z.gz"))?;
-    let output = run("backup", &[&to, "--keep", "1", "--from-data", &data], "")?;
-    ensure!(Path::new(output.split_once(": ").context("a path")?.0).exists());
-    Ok(())
-}
-
-#[test]
-fn retention_does_not_replace_data_with_an_empty_tree() -> Result<()> {
-    let start = || Server::start(ServerKind::QUORATE, config());
-    let (full, empty, scratch) = (start()?, start()?, tempfile::tempdir()?);
-    play(full.address(), FIRST)?;
-    play(empty.address(), "ls /\n")?;
-    let to = scratch.path().to_string_lossy();
-    let [full, empty, address] = [
-        format!("--from-data={}", full.data_directory().display()),
-        format!("--from-data={}", empty.data_directory().display()),
-        format!("--server={}", empty.address()),
-    ];
-    for source in [&empty, &address, &full] {
-        run("backup", &[&to, "--keep=1", source], "")?;
-    }
-    let kept = scratch.path().read_dir()?.next().context("a backup")??.path();
-    for source in [&empty, &address] {
-        is_refused("backup", &[&to, "--keep=1", source], "may have lost its data")?;
-    }
-    ensure!(kept.exists() && scratch.path().read_dir()?.count() == 1);
-    Ok(())
-}
-
-#[test]
-fn a_forgotten_log_directory_is_reported() -> Result<()> {
-    let (logs, scratch) = (tempfile::tempdir()?, tempfile::tempdir()?);
-    let (to, logs) = (scratch.path().to_string_lossy(), logs.path().to_string_lossy());
-    let lines = vec![format!("dataLogDir={logs}")];
-    let server = Server::start(ServerKind::QUORATE, Config { lines, ..config() })?;
-    play(server.address(), FIRST)?;
-    let (data, cause) = (server.data_directory().display().to_string(), "no transaction log");
-    is_refused("backup", &[&to, "--keep=1", "--from-data", &data], cause)?;
-    let output = try_run("backup", &[&to, "--from-data", &data], "")?;
-    ensure!(output.status.success() && String::from_utf8(output.stderr)?.contains(cause));
-    ensure!(run("inspect", &["verify", &data], "")?.contains(cause));
-    run("backup", &[&to, "--keep=1", "--from-data", &data, "--log-dir", &logs], "").map(drop)
-}
 
 #[test]
 fn a_backup_goes_through_a_pipe() -> Result<()> {

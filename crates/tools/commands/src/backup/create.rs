@@ -2,10 +2,11 @@
 
 use crate::backup::directory::NO_LOG_TEXT;
 use crate::backup::history_point::HistoryPoint;
+use crate::backup::retention::Retention;
 use crate::backup::snapshot::{
     BackupDestination, INCOMPLETE_TEXT, TreeSnapshot, WrittenBackup, node_count,
 };
-use crate::backup::{admin, directory, from_nodes, live, retention, subtree};
+use crate::backup::{admin, directory, from_nodes, live, subtree};
 use crate::connect::ConnectOptions;
 use anyhow::{Context, Result, ensure};
 use clap::{ArgGroup, Args};
@@ -68,14 +69,16 @@ pub(crate) fn run(arguments: &BackupArguments) -> Result<()> {
         !is_piped || !stdout().is_terminal(),
         "stdout is a terminal: redirect it, or name a file"
     );
-    let target = BackupDestination::new(&match arguments.keep {
-        Some(_) => retention::timestamped_path(&arguments.file)?,
+    let retention = arguments.keep.map(|n| Retention::open(&arguments.file, n)).transpose()?;
+    let target = BackupDestination::new(&match &retention {
+        Some(retention) => retention.path.clone(),
         None if is_piped => std::env::temp_dir(),
         None => arguments.file.clone(),
     })?;
     let snapshot = arguments.read_state(&target)?;
-    if arguments.keep.is_some() {
-        retention::check_data_is_not_lost(&arguments.file, &snapshot)?;
+    let has_no_log = arguments.report_missing_log()?;
+    if let Some(retention) = &retention {
+        retention.check_successor(&snapshot, has_no_log)?;
     }
     if !snapshot.is_exact && arguments.from_data.is_none() {
         eprintln!(
@@ -96,7 +99,7 @@ pub(crate) fn run(arguments: &BackupArguments) -> Result<()> {
     let WrittenBackup { path, nodes, size, already_existed } = target.write(&snapshot)?;
     let there = if already_existed { ", unchanged since an earlier backup" } else { "" };
     println!("{}: {nodes} nodes, {size} bytes, the state after {zxid}{there}", path.display());
-    arguments.keep.map_or(Ok(()), |keep| retention::remove_old(&arguments.file, &path, keep))
+    retention.map_or(Ok(()), Retention::remove_old)
 }
 
 impl BackupArguments {
@@ -119,7 +122,6 @@ impl BackupArguments {
 
     fn read_from_files(&self, data: &Path) -> Result<TreeSnapshot> {
         let mut snapshot = directory::read_state(data, self.log_dir.as_deref(), self.at)?;
-        let may_lack_log = self.log_dir.is_none() && directory::has_no_log(data)?;
         let (data, zxid) = (data.display(), snapshot.zxid);
         if snapshot.tree.is_fuzzy() {
             ensure!(
@@ -141,11 +143,18 @@ impl BackupArguments {
                  written during or since a state transfer, a restore or a migration"
             );
         }
-        if may_lack_log {
-            ensure!(self.keep.is_none(), "{data}: {NO_LOG_TEXT}");
-            eprintln!("quorate: {data}: {NO_LOG_TEXT}");
-        }
         Ok(snapshot)
+    }
+
+    /// Reports a `--log-dir` that may have been forgotten. Returns whether the files have no log.
+    fn report_missing_log(&self) -> Result<bool> {
+        let Some(data) = &self.from_data else { return Ok(false) };
+        let has_no_log = directory::has_no_log(data, self.log_dir.as_deref())?;
+        if has_no_log && self.log_dir.is_none() {
+            ensure!(self.keep.is_none(), "{}: {NO_LOG_TEXT}", data.display());
+            eprintln!("quorate: {}: {NO_LOG_TEXT}", data.display());
+        }
+        Ok(has_no_log)
     }
 
     fn read_via_admin(&self, url: &str, target: &BackupDestination) -> Result<TreeSnapshot> {

@@ -80,9 +80,9 @@ pub(crate) const NO_LOG_TEXT: &str = "no transaction log, so writes after the sn
 ///
 /// # Errors
 /// If the directory cannot be listed.
-pub(crate) fn has_no_log(data: &Path) -> Result<bool> {
+pub(crate) fn has_no_log(data: &Path, log: Option<&Path>) -> Result<bool> {
     let disk = ReadOnlyDisk::new(Progress::new("bytes read", 0));
-    let (engine, dirs) = locate_engine_dirs(&disk, data, None)?;
+    let (engine, dirs) = locate_engine_dirs(&disk, data, log)?;
     Ok(engine == EngineKind::Zab && list_logs(&disk, &dirs.logs())?.is_empty())
 }
 

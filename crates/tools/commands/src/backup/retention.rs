@@ -4,70 +4,95 @@
 //! exactly such a name are ever removed, so the directory may also hold other files.
 
 use crate::backup::snapshot::{TreeSnapshot, load};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
-use std::collections::BTreeSet;
-use std::fs;
+use std::fs::{self, File, TryLockError};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 
-/// The path for a backup that is taken now.
-///
-/// # Errors
-/// If `dir` is not a directory.
-pub(crate) fn timestamped_path(dir: &Path) -> Result<PathBuf> {
-    ensure!(dir.is_dir(), "{}: --keep needs an existing directory", dir.display());
-    Ok(dir.join(Timestamp::now().strftime(FILE_NAME_FORMAT).to_string()))
+/// A directory of backups, locked so that overlapping jobs do not remove each other's files.
+#[derive(Debug)]
+pub(crate) struct Retention {
+    /// The path for the new backup.
+    pub(crate) path: PathBuf,
+    /// The existing backups, sorted by time.
+    existing: Vec<PathBuf>,
+    keep: NonZeroUsize,
+    _lock: File,
 }
 
-/// Removes all but `keep` backups from `dir`. `newest` always stays, even if the clock was set
-/// back.
-///
-/// # Errors
-/// If the directory cannot be listed, or a file cannot be removed.
-pub(crate) fn remove_old(dir: &Path, newest: &Path, keep: NonZeroUsize) -> Result<()> {
-    let mut older = list_backups(dir)?;
-    older.remove(newest);
-    for path in older.iter().take(older.len().saturating_sub(keep.get() - 1)) {
-        fs::remove_file(path).with_context(|| path.display().to_string())?;
-        println!("{}: removed", path.display());
+impl Retention {
+    /// Locks `dir`, and lists its backups.
+    ///
+    /// # Errors
+    /// If `dir` is not a readable directory, or another job is using it.
+    pub(crate) fn open(dir: &Path, keep: NonZeroUsize) -> Result<Retention> {
+        let name = dir.display();
+        ensure!(dir.is_dir(), "{name}: --keep needs an existing directory");
+        let lock = File::open(dir).with_context(|| name.to_string())?;
+        match lock.try_lock() {
+            Ok(()) => {}
+            Err(TryLockError::WouldBlock) => bail!("{name}: another backup is running here"),
+            // Some network file systems have no locks. The last job's file survives even there,
+            // because a job removes only files that it has listed before writing its own.
+            Err(TryLockError::Error(error)) => eprintln!("quorate: {name}: not locked: {error}"),
+        }
+        let mut existing = Vec::new();
+        for entry in fs::read_dir(dir).with_context(|| name.to_string())? {
+            let entry = entry?;
+            if DateTime::strptime(FILE_NAME_FORMAT, entry.file_name().as_encoded_bytes()).is_ok() {
+                existing.push(entry.path());
+            }
+        }
+        existing.sort();
+        let path = dir.join(Timestamp::now().strftime(FILE_NAME_FORMAT).to_string());
+        Ok(Retention { path, existing, keep, _lock: lock })
     }
-    Ok(())
-}
 
-/// Refuses an empty state after a backup that had data. A server that has lost its disk would
-/// otherwise displace all good backups, just when they are needed.
-///
-/// # Errors
-/// If the state is refused, or the directory cannot be listed.
-pub(crate) fn check_data_is_not_lost(dir: &Path, state: &TreeSnapshot) -> Result<()> {
-    if is_empty(state)
-        && let Some(previous) = list_backups(dir)?.last()
-    {
-        ensure!(
-            load(previous, None).is_ok_and(|previous| is_empty(&previous)),
-            "the source has no znodes, unlike {}: it may have lost its data; if it is meant to be \
-             empty, move the earlier backups aside",
-            previous.display()
-        );
+    /// Checks that `state` is a successor of the previous backup. A server that has lost its disk
+    /// would otherwise displace all good backups, just when they are needed.
+    ///
+    /// # Errors
+    /// If it is not.
+    pub(crate) fn check_successor(&self, state: &TreeSnapshot, has_no_log: bool) -> Result<()> {
+        // A wrong clock may have dated some backups in the future.
+        let previous = self.existing.iter().rfind(|path| **path < self.path);
+        let Some(path) = previous.or(self.existing.last()) else { return Ok(()) };
+        // A damaged file must not stop new backups.
+        let previous = load(path, None).inspect_err(|error| eprintln!("quorate: {error:#}")).ok();
+        let cause = match previous {
+            Some(previous) if previous.partial != state.partial => "covers a different subtree",
+            _ if is_empty(state) && !previous.as_ref().is_some_and(is_empty) => {
+                "has no znodes, and may have lost its data"
+            }
+            Some(previous) if has_no_log && state.zxid < previous.zxid => {
+                "is older, and has no transaction log"
+            }
+            Some(_) | None => return Ok(()),
+        };
+        bail!(
+            "cannot replace {}: the source {cause}; if that is intended, use another directory or \
+             move the earlier backups aside",
+            path.display()
+        )
     }
-    Ok(())
+
+    /// Removes the oldest backups. The new one always stays, even if the clock was set back.
+    ///
+    /// # Errors
+    /// If a file cannot be removed.
+    pub(crate) fn remove_old(self) -> Result<()> {
+        for path in &self.existing[..self.existing.len().saturating_sub(self.keep.get() - 1)] {
+            fs::remove_file(path).with_context(|| path.display().to_string())?;
+            println!("{}: removed", path.display());
+        }
+        Ok(())
+    }
 }
 
 fn is_empty(TreeSnapshot { tree, .. }: &TreeSnapshot) -> bool {
     tree.find("/").is_none_or(|root| tree.children(root).all(|name| name == "zookeeper"))
-}
-
-fn list_backups(dir: &Path) -> Result<BTreeSet<PathBuf>> {
-    let mut backups = BTreeSet::new();
-    for entry in fs::read_dir(dir).with_context(|| dir.display().to_string())? {
-        let entry = entry?;
-        if DateTime::strptime(FILE_NAME_FORMAT, entry.file_name().as_encoded_bytes()).is_ok() {
-            backups.insert(entry.path());
-        }
-    }
-    Ok(backups)
 }
 
 /// The name of a backup, in UTC. Such names sort by time.
