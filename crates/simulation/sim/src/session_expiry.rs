@@ -20,7 +20,7 @@ pub(crate) struct LastSessionContact {
 impl World {
     /// Checks a member's decision to expire a session. The client's silence is measured at the time
     /// of the decision, not when the entry is logged. A leader whose window is full appends the
-    /// entry much later, and may receive a request from the client in between.
+    /// entry much later, and may receive a request or complete the client's handshake in between.
     pub(crate) fn check_decided_expiry(&mut self, member: usize, session: i64) -> StepResult {
         if self.logged_history.session_open_zxid(session).is_none() {
             return self.check_expiry(member, session); // local sessions have no entry
@@ -30,12 +30,17 @@ impl World {
             && !self.options.orders_requests()
         {
             state.contacts.remove(&session);
+            state.checked_expiries.insert(session);
         }
         Ok(())
     }
 
-    pub(crate) fn check_expiry(&self, member: usize, session: i64) -> StepResult {
+    pub(crate) fn check_expiry(&mut self, member: usize, session: i64) -> StepResult {
         self.check_connected_expiry(session)?;
+        let state = self.machines[member].host.as_mut();
+        if state.is_some_and(|state| state.checked_expiries.remove(&session)) {
+            return Ok(());
+        }
         self.check_expiry_not_early(member, session)
     }
 

@@ -256,6 +256,12 @@ fn a_reconfiguration_in_flight_gets_its_quorum() {
     assert_seed_passes(EngineKind::Raft, 66_000_436);
 }
 
+/// The session's creation waits for a quorum for longer than the session's timeout.
+#[test]
+fn a_session_may_expire_before_its_handshake_completes() {
+    assert_seed_passes(EngineKind::Paxos, 75_000_829);
+}
+
 /// One voter is slow while another is partitioned.
 #[test]
 fn a_member_that_was_slow_returns_to_the_ring() {

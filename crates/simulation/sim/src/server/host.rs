@@ -10,7 +10,7 @@ use base::{ConnectionId, Time};
 use broadcast::LinkId;
 use keeper::SubmissionQueue;
 use node::{Member, MemberJournal};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 /// A running member, with everything that its server keeps in memory for it.
 pub(crate) struct LiveServerState {
@@ -32,6 +32,8 @@ pub(crate) struct LiveServerState {
     pub(crate) accepted_count: u32,
     /// The time of the last contact with each session's client.
     pub(crate) contacts: BTreeMap<i64, LastSessionContact>,
+    /// The sessions whose expiry was checked when the member decided it.
+    pub(crate) checked_expiries: BTreeSet<i64>,
     /// Whether an fsync of the journal is in progress.
     pub(crate) is_syncing: bool,
     /// The time of the scheduled cycle, if there is one.
@@ -67,6 +69,7 @@ impl LiveServerState {
             server_ends: BTreeMap::new(),
             accepted_count: 0,
             contacts,
+            checked_expiries: BTreeSet::new(),
             is_syncing: false,
             cycle_at: None,
             disk_failed: false,
