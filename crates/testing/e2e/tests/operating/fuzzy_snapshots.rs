@@ -78,6 +78,8 @@ fn a_snapshot_that_is_ahead_of_the_log_is_not_taken_for_an_exact_state() -> Resu
         let mut ensemble = stopped(&kind)?;
         let data = ensemble.data_directory(0);
         ensure!(run("inspect", &["verify"], &[&data])?.0 == Some(0), "{kind}");
+        let (code, text) = run("backup", &["--from-data"], &[&data, tempfile::tempdir()?.path()])?;
+        ensure!(code == Some(0) && !text.contains("no digest confirms"), "{kind}: {text}");
         let snapshot = write_fuzzy_snapshot(&data.join(directory))?;
         check_tools_report_incomplete_snapshot(&data, &snapshot).context(kind.to_string())?;
         let (code, text) = recover(&ensemble, 0, &["--yes"])?;
