@@ -76,9 +76,9 @@ pub(crate) fn run(arguments: &BackupArguments) -> Result<()> {
         None => arguments.file.clone(),
     })?;
     let snapshot = arguments.read_state(&target)?;
-    let has_no_log = arguments.report_missing_log()?;
+    arguments.report_missing_log()?;
     if let Some(retention) = &retention {
-        retention.check_successor(&snapshot, has_no_log)?;
+        retention.check_successor(&snapshot, arguments.from_data.is_some())?;
     }
     if !snapshot.is_exact && arguments.from_data.is_none() {
         eprintln!(
@@ -146,15 +146,14 @@ impl BackupArguments {
         Ok(snapshot)
     }
 
-    /// Reports a `--log-dir` that may have been forgotten. Returns whether the files have no log.
-    fn report_missing_log(&self) -> Result<bool> {
-        let Some(data) = &self.from_data else { return Ok(false) };
-        let has_no_log = directory::has_no_log(data, self.log_dir.as_deref())?;
-        if has_no_log && self.log_dir.is_none() {
+    /// Reports a `--log-dir` that may have been forgotten.
+    fn report_missing_log(&self) -> Result<()> {
+        let (Some(data), None) = (&self.from_data, &self.log_dir) else { return Ok(()) };
+        if directory::has_no_log(data)? {
             ensure!(self.keep.is_none(), "{}: {NO_LOG_TEXT}", data.display());
             eprintln!("quorate: {}: {NO_LOG_TEXT}", data.display());
         }
-        Ok(has_no_log)
+        Ok(())
     }
 
     fn read_via_admin(&self, url: &str, target: &BackupDestination) -> Result<TreeSnapshot> {

@@ -60,7 +60,10 @@ pub(crate) fn read_state(
             match last_logged(&disk, &logs, READ_OPTIONS)? {
                 Some(last) if last >= newest.zxid => last,
                 // The logs hold nothing after the snapshot, so there is nothing to replay over it.
-                Some(_) | None => {
+                last => {
+                    if last.is_some() && log.is_some() {
+                        eprintln!("quorate: {}: {OUTDATED_LOG_TEXT}", logs.display());
+                    }
                     let mut snapshot = load(&newest.path, Some(newest.zxid))?;
                     snapshot.is_exact &= !snapshot.tree.may_be_fuzzy();
                     return Ok(snapshot);
@@ -71,6 +74,9 @@ pub(crate) fn read_state(
     replay_to_zxid(&disk, &dirs, at)
 }
 
+const OUTDATED_LOG_TEXT: &str = "the log ends before the snapshot: unless a state transfer was the \
+    last change, check that --log-dir is the current dataLogDir";
+
 /// What [`has_no_log`] means to an operator.
 pub(crate) const NO_LOG_TEXT: &str = "no transaction log, so writes after the snapshot may be \
     missing: pass the dataLogDir in --log-dir, or the dataDir if there is no dataLogDir";
@@ -80,9 +86,9 @@ pub(crate) const NO_LOG_TEXT: &str = "no transaction log, so writes after the sn
 ///
 /// # Errors
 /// If the directory cannot be listed.
-pub(crate) fn has_no_log(data: &Path, log: Option<&Path>) -> Result<bool> {
+pub(crate) fn has_no_log(data: &Path) -> Result<bool> {
     let disk = ReadOnlyDisk::new(Progress::new("bytes read", 0));
-    let (engine, dirs) = locate_engine_dirs(&disk, data, log)?;
+    let (engine, dirs) = locate_engine_dirs(&disk, data, None)?;
     Ok(engine == EngineKind::Zab && list_logs(&disk, &dirs.logs())?.is_empty())
 }
 

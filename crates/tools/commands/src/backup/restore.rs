@@ -88,6 +88,12 @@ pub(crate) fn run(arguments: &RestoreArguments) -> Result<()> {
         let path = install_snapshot(&snapshot, dir, arguments.log_dir.as_deref())?;
         let nodes = node_count(&snapshot.tree);
         println!("{}: {nodes} nodes, the state after {}", path.display(), snapshot.zxid);
+        if arguments.log_dir.is_none() {
+            eprintln!(
+                "quorate: if the server has a separate dataLogDir, move its logs away before you \
+                 start it: it would replay them, and undo the restore"
+            );
+        }
         return Ok(());
     }
     let way = PathMapping::new(from, arguments.to.as_deref().unwrap_or(from))?;

@@ -55,7 +55,7 @@ impl Retention {
     ///
     /// # Errors
     /// If it is not.
-    pub(crate) fn check_successor(&self, state: &TreeSnapshot, has_no_log: bool) -> Result<()> {
+    pub(crate) fn check_successor(&self, state: &TreeSnapshot, is_from_files: bool) -> Result<()> {
         // A wrong clock may have dated some backups in the future.
         let previous = self.existing.iter().rfind(|path| **path < self.path);
         let Some(path) = previous.or(self.existing.last()) else { return Ok(()) };
@@ -66,8 +66,8 @@ impl Retention {
             _ if is_empty(state) && !previous.as_ref().is_some_and(is_empty) => {
                 "has no znodes, and may have lost its data"
             }
-            Some(previous) if has_no_log && state.zxid < previous.zxid => {
-                "is older, and has no transaction log"
+            Some(previous) if is_from_files && is_older(state, &previous) => {
+                "is older (a stale member, a wrong --log-dir, or a restore without a write since)"
             }
             Some(_) | None => return Ok(()),
         };
@@ -89,6 +89,11 @@ impl Retention {
         }
         Ok(())
     }
+}
+
+/// The zxid alone does not decide: it goes back in a restore, and later writes need backups too.
+fn is_older(state: &TreeSnapshot, previous: &TreeSnapshot) -> bool {
+    state.zxid < previous.zxid && state.latest_mtime() <= previous.latest_mtime()
 }
 
 fn is_empty(TreeSnapshot { tree, .. }: &TreeSnapshot) -> bool {

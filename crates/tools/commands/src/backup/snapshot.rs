@@ -7,6 +7,7 @@
 
 use crate::backup::disk::ReadOnlyDisk;
 use crate::backup::progress::Progress;
+use crate::backup::subtree::is_in_subtree;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use base::Zxid;
 use jute::Encode;
@@ -55,6 +56,18 @@ impl TreeSnapshot {
         while self.tree.walk_next(&mut walk, NODES_PER_STEP, &mut |node| {
             self.zxid = self.zxid.max(Zxid(node.stat.mzxid.max(node.stat.pzxid)));
         }) {}
+    }
+
+    /// When a client last created or set one of these znodes.
+    pub(crate) fn latest_mtime(&self) -> i64 {
+        let (mut walk, mut latest) = (self.tree.begin_walk(), 0);
+        while self.tree.walk_next(&mut walk, NODES_PER_STEP, &mut |node| {
+            // A member sets /zookeeper/config whenever it starts.
+            if !is_in_subtree(&node.path, "/zookeeper") {
+                latest = latest.max(node.stat.mtime);
+            }
+        }) {}
+        latest
     }
 
     /// The znodes whose ACL grants nothing. A znode gets such an ACL if its own was first used

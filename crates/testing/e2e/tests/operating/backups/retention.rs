@@ -90,6 +90,45 @@ fn retention_refuses_another_job_and_an_old_snapshot() -> Result<()> {
 }
 
 #[test]
+fn retention_refuses_an_outdated_log_directory() -> Result<()> {
+    let scratch = tempfile::tempdir()?;
+    let to = scratch.path().to_string_lossy();
+    let [file, logs, old_logs, restored] =
+        ["file", "logs", "old", "data"].map(|name| format!("{to}/{name}"));
+    let lines = vec![format!("dataLogDir={logs}")];
+    let server = Server::start(ServerKind::QUORATE, Config { lines, ..config() })?;
+    play(server.address(), FIRST)?;
+    std::fs::create_dir_all(format!("{old_logs}/version-2"))?;
+    std::fs::copy(format!("{logs}/version-2/log.1"), format!("{old_logs}/version-2/log.1"))?;
+    play(server.address(), LATER)?;
+    let source = format!("--from-data={}", server.data_directory().display());
+    run("backup", &[&to, "--keep=1", &source, "--log-dir", &logs], "")?;
+    is_refused("backup", &[&to, "--keep=1", &source, "--log-dir", &old_logs], "is older")?;
+
+    // With a newer snapshot, the outdated log shows without a comparison.
+    run("backup", &[&file, &source, "--log-dir", &logs], "")?;
+    let output = try_run("restore", &[&file, "--data-dir", &restored], "")?;
+    ensure!(String::from_utf8(output.stderr)?.contains("undo the restore"));
+    let output = try_run("backup", &[&to, "--from-data", &restored, "--log-dir", &old_logs], "")?;
+    ensure!(output.status.success());
+    ensure!(String::from_utf8(output.stderr)?.contains("the current dataLogDir"));
+    Ok(())
+}
+
+#[test]
+fn retention_accepts_later_writes_at_a_lower_zxid() -> Result<()> {
+    let scratch = tempfile::tempdir()?;
+    for script in [FIRST, "create /later\n"] {
+        let server = Server::start(ServerKind::QUORATE, config())?;
+        play(server.address(), script)?;
+        let source = format!("--from-data={}", server.data_directory().display());
+        run("backup", &[&scratch.path().to_string_lossy(), "--keep=1", &source], "")?;
+    }
+    ensure!(scratch.path().read_dir()?.count() == 1);
+    Ok(())
+}
+
+#[test]
 fn retention_replaces_a_backup_of_the_same_subtree() -> Result<()> {
     let (server, scratch) = (Server::start(ServerKind::QUORATE, config())?, tempfile::tempdir()?);
     let (to, source) = (scratch.path().to_string_lossy(), format!("--server={}", server.address()));
