@@ -7,6 +7,7 @@ use crate::backup::snapshot::{TreeSnapshot, load};
 use anyhow::{Context, Result, bail, ensure};
 use jiff::Timestamp;
 use jiff::civil::DateTime;
+use jiff::tz::Offset;
 use std::fs::{self, File, TryLockError};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
@@ -40,9 +41,9 @@ impl Retention {
         }
         let mut existing = Vec::new();
         for entry in fs::read_dir(dir).with_context(|| name.to_string())? {
-            let entry = entry?;
-            if DateTime::strptime(FILE_NAME_FORMAT, entry.file_name().as_encoded_bytes()).is_ok() {
-                existing.push(entry.path());
+            let path = entry?.path();
+            if backup_time(&path).is_some() {
+                existing.push(path);
             }
         }
         existing.sort();
@@ -66,8 +67,8 @@ impl Retention {
             _ if is_empty(state) && !previous.as_ref().is_some_and(is_empty) => {
                 "has no znodes, and may have lost its data"
             }
-            Some(previous) if is_from_files && is_older(state, &previous) => {
-                "is older (a stale member, a wrong --log-dir, or a restore without a write since)"
+            Some(previous) if is_from_files && is_older(state, &previous, path) => {
+                "is older (a stale member, a wrong --log-dir, or no new znode since a restore)"
             }
             Some(_) | None => return Ok(()),
         };
@@ -91,9 +92,16 @@ impl Retention {
     }
 }
 
+/// The time in the name of a backup; `None` for any other file.
+fn backup_time(path: &Path) -> Option<Timestamp> {
+    let time = DateTime::strptime(FILE_NAME_FORMAT, path.file_name()?.as_encoded_bytes()).ok()?;
+    Offset::UTC.to_timestamp(time).ok()
+}
+
 /// The zxid alone does not decide: it goes back in a restore, and later writes need backups too.
-fn is_older(state: &TreeSnapshot, previous: &TreeSnapshot) -> bool {
-    state.zxid < previous.zxid && state.latest_mtime() <= previous.latest_mtime()
+fn is_older(state: &TreeSnapshot, backup: &TreeSnapshot, path: &Path) -> bool {
+    state.zxid < backup.zxid
+        && backup_time(path).is_some_and(|time| state.latest_mtime() <= time.as_millisecond())
 }
 
 fn is_empty(TreeSnapshot { tree, .. }: &TreeSnapshot) -> bool {

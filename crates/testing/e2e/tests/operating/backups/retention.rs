@@ -98,9 +98,11 @@ fn retention_refuses_an_outdated_log_directory() -> Result<()> {
     let lines = vec![format!("dataLogDir={logs}")];
     let server = Server::start(ServerKind::QUORATE, Config { lines, ..config() })?;
     play(server.address(), FIRST)?;
+    play(server.address(), "create /lock\n")?;
     std::fs::create_dir_all(format!("{old_logs}/version-2"))?;
     std::fs::copy(format!("{logs}/version-2/log.1"), format!("{old_logs}/version-2/log.1"))?;
-    play(server.address(), LATER)?;
+    // The old state now has a later mtime than the current one.
+    play(server.address(), "delete /lock\n")?;
     let source = format!("--from-data={}", server.data_directory().display());
     run("backup", &[&to, "--keep=1", &source, "--log-dir", &logs], "")?;
     is_refused("backup", &[&to, "--keep=1", &source, "--log-dir", &old_logs], "is older")?;
