@@ -55,6 +55,20 @@ impl Net {
         self.datagram_faults = DatagramFaultRates::default();
     }
 
+    /// When the last data that was sent on the open connections between these members arrives.
+    /// Data keeps the delay of a slow link after [`Net::unblock_all`], and holds up all later data.
+    #[must_use]
+    pub fn last_arrival_between(&self, members: &[usize]) -> Option<Time> {
+        let is_between =
+            |conn: &&Conn| conn.ends.iter().all(|end| end.alive && members.contains(&end.member));
+        self.conns
+            .values()
+            .filter(is_between)
+            .flat_map(|conn| &conn.pipes)
+            .map(|pipe| pipe.last)
+            .max()
+    }
+
     /// Whether data flows in both directions between two members.
     #[must_use]
     pub fn are_connected(&self, one: usize, other: usize) -> bool {
