@@ -7,6 +7,7 @@ use e2e::ensemble::{Ensemble, SERVE_TIME_MAX};
 use e2e::operator::{copy_directory, wait_until, wait_within};
 use e2e::servers::{ServerKind, quorate_command};
 use std::fs;
+use std::path::Path;
 use std::process::{Output, Stdio};
 
 on_each_engine!(
@@ -52,7 +53,7 @@ fn emptied_members_get_their_votes_back(kind: &ServerKind) -> Result<()> {
     ensemble.check_all_have_znodes(&["/a", "/b"])
 }
 
-fn remove_journal(directory: &std::path::Path) -> Result<()> {
+fn remove_journal(directory: &Path) -> Result<()> {
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         if entry.file_name().to_string_lossy().starts_with("journal.") {
@@ -280,6 +281,9 @@ fn with_forgotten_write(kind: &ServerKind, more: usize) -> Result<Ensemble> {
         ensemble.resume(n)?;
     }
     write(&ensemble, 0, "/forgotten")?;
+    // A Raft or Paxos member answers once any quorum has the write, even if its own disk lags.
+    let journal = ensemble.data_directory(0).join(format!("{kind}/version-2"));
+    wait_until("member 1 has stored it", || Ok(has_forgotten_write(&inspect_journal(&journal)?)))?;
     (0..more).try_for_each(|n| write(&ensemble, 0, &format!("/forgotten/{n}")))?;
     ensemble.pause(0)?;
     for n in [1, 2] {
@@ -299,6 +303,16 @@ fn with_forgotten_write(kind: &ServerKind, more: usize) -> Result<Ensemble> {
         write(&ensemble, 1, "/b").map(|()| false)
     })?;
     Ok(ensemble)
+}
+
+fn inspect_journal(directory: &Path) -> Result<String> {
+    let output = quorate_command("inspect")?.arg("journal").arg(directory).output()?;
+    Ok(String::from_utf8(output.stdout)?)
+}
+
+/// Totem's entries are requests, which `inspect` shows without their paths.
+fn has_forgotten_write(journal: &str) -> bool {
+    journal.contains("create /forgotten") || journal.contains("request Create ")
 }
 
 /// The epoch or term in which member `n` has last led or followed, according to its log.
@@ -326,11 +340,9 @@ fn a_restarted_member_keeps_the_writes_that_its_leader_lacks(kind: &ServerKind) 
         .map(|name| ensemble.data_directory(0).join(format!("{kind}/version-2.{name}.1")));
     let mut shown = String::new();
     for directory in directories.iter().filter(|directory| directory.exists()) {
-        shown += &String::from_utf8(
-            quorate_command("inspect")?.arg("journal").arg(directory).output()?.stdout,
-        )?;
+        shown += &inspect_journal(directory)?;
     }
-    ensure!(shown.contains("create /forgotten") || shown.contains("request Create "), "{shown}");
+    ensure!(has_forgotten_write(&shown), "{shown}");
     ensemble.check_all_have_znodes(&["/a", "/b"])
 }
 
@@ -346,8 +358,7 @@ fn a_member_keeps_the_writes_that_a_state_transfer_replaces(kind: &ServerKind) -
     let backup = quorate_command("backup")?.arg("--from-data").arg(&copy).arg("-").output()?;
     let has_write = String::from_utf8_lossy(&backup.stdout).contains("/forgotten");
     ensure!(has_write, "{}", String::from_utf8_lossy(&backup.stderr));
-    let journal = quorate_command("inspect")?.arg("journal").arg(copy).output()?;
-    ensure!(String::from_utf8(journal.stdout)?.contains("1 segments"));
+    ensure!(inspect_journal(&copy)?.contains("1 segments"));
     // The gap in the member's own history is no damage.
     let mut earlier = quorate_command("backup")?;
     earlier.args(["--at", "0x2", "-", "--from-data"]).arg(ensemble.data_directory(0));
