@@ -51,32 +51,39 @@ impl Retention {
         Ok(Retention { path, existing, keep, _lock: lock })
     }
 
-    /// Checks that `state` is a successor of the previous backup. A server that has lost its disk
-    /// would otherwise displace all good backups, just when they are needed.
+    /// Checks that `state` is a successor of the newest readable backup. A server that has lost its
+    /// disk would otherwise displace all good backups, just when they are needed.
     ///
     /// # Errors
     /// If it is not.
     pub(crate) fn check_successor(&self, state: &TreeSnapshot, is_from_files: bool) -> Result<()> {
         // A wrong clock may have dated some backups in the future.
-        let previous = self.existing.iter().rfind(|path| **path < self.path);
-        let Some(path) = previous.or(self.existing.last()) else { return Ok(()) };
-        // A damaged file must not stop new backups.
-        let previous = load(path, None).inspect_err(|error| eprintln!("quorate: {error:#}")).ok();
-        let cause = match previous {
-            Some(previous) if previous.partial != state.partial => "covers a different subtree",
-            _ if is_empty(state) && !previous.as_ref().is_some_and(is_empty) => {
-                "has no znodes, and may have lost its data"
-            }
-            Some(previous) if is_from_files && is_older(state, &previous, path) => {
-                "is older (a stale member, a wrong --log-dir, or no new znode since a restore)"
-            }
-            Some(_) | None => return Ok(()),
-        };
-        bail!(
-            "cannot replace {}: the source {cause}; if that is intended, use another directory or \
-             move the earlier backups aside",
-            path.display()
-        )
+        let (past, future) =
+            self.existing.split_at(self.existing.partition_point(|path| *path < self.path));
+        for path in future {
+            eprintln!("quorate: {}: dated in the future: check the clock", path.display());
+        }
+        for path in past.iter().rev().chain(future.iter().rev()) {
+            let previous = load(path, None).inspect_err(|e| eprintln!("quorate: {e:#}")).ok();
+            let cause = match previous {
+                Some(previous) if previous.partial != state.partial => "covers a different subtree",
+                _ if is_empty(state) && !previous.as_ref().is_some_and(is_empty) => {
+                    "has no znodes, and may have lost its data"
+                }
+                Some(previous) if is_from_files && is_older(state, &previous, path) => {
+                    "is older (a stale member, a wrong --log-dir, or no new znode since a restore)"
+                }
+                Some(_) => break,
+                // A damaged file must neither stop new backups nor expose the intact ones.
+                None => continue,
+            };
+            bail!(
+                "cannot replace {}: the source {cause}; if that is intended, use another directory \
+                 or move the earlier backups aside",
+                path.display()
+            );
+        }
+        Ok(())
     }
 
     /// Removes the oldest backups. The new one always stays, even if the clock was set back.

@@ -56,6 +56,17 @@ fn retention_does_not_replace_data_with_an_empty_tree() -> Result<()> {
 }
 
 #[test]
+fn retention_assumes_that_an_unreadable_backup_has_data() -> Result<()> {
+    let (empty, scratch) = (Server::start(ServerKind::QUORATE, config())?, tempfile::tempdir()?);
+    let (to, source) = (scratch.path().to_string_lossy(), format!("--server={}", empty.address()));
+    let arguments = [&to, "--keep=2", &source];
+    run("backup", &arguments, "")?;
+    let output = run("backup", &arguments, "")?;
+    std::fs::write(output.split_once(": ").context("a path")?.0, "damaged")?;
+    is_refused("backup", &arguments, "may have lost its data")
+}
+
+#[test]
 fn a_forgotten_log_directory_is_reported() -> Result<()> {
     let (logs, scratch) = (tempfile::tempdir()?, tempfile::tempdir()?);
     let (to, logs) = (scratch.path().to_string_lossy(), logs.path().to_string_lossy());
@@ -82,8 +93,21 @@ fn retention_refuses_another_job_and_an_old_snapshot() -> Result<()> {
     run("backup", &[&to, "--keep=1", &source], "")?;
     // The comparison skips a backup that is dated in the future.
     std::fs::copy(&file, format!("{to}/backup-2999-01-01T000000.000Z.gz"))?;
-    is_refused("backup", &[&to, "--keep=1", "--from-data", &old, "--log-dir", &old], "is older")?;
-    is_refused("backup", &[&to, "--keep=1", &source, "--path=/app"], "a different subtree")?;
+    let stale = [&to, "--keep=1", "--from-data", &old, "--log-dir", &old];
+    let others_are_refused = || {
+        is_refused("backup", &stale, "is older")?;
+        is_refused("backup", &[&to, "--keep=1", &source, "--path=/app"], "a different subtree")
+    };
+    others_are_refused()?;
+    // It also skips damaged backups, which do not stop new ones.
+    for _ in 0..2 {
+        let output = try_run("backup", &[&to, "--keep=9", &source], "")?;
+        ensure!(output.status.success());
+        ensure!(String::from_utf8(output.stderr)?.contains("000Z.gz: dated in the future"));
+        let output = String::from_utf8(output.stdout)?;
+        std::fs::write(output.split_once(": ").context("a path")?.0, "damaged")?;
+        others_are_refused()?;
+    }
     let running = std::fs::File::open(scratch.path())?;
     running.lock()?;
     is_refused("backup", &[&to, "--keep=1", &source], "another backup is running")
