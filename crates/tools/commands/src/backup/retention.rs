@@ -57,33 +57,15 @@ impl Retention {
     /// # Errors
     /// If it is not.
     pub(crate) fn check_successor(&self, state: &TreeSnapshot, is_from_files: bool) -> Result<()> {
-        // A wrong clock may have dated some backups in the future.
+        // A wrong clock may have dated some backups in the future. The latest state can then be in
+        // either group.
         let (past, future) =
             self.existing.split_at(self.existing.partition_point(|path| *path < self.path));
         for path in future {
             eprintln!("quorate: {}: dated in the future: check the clock", path.display());
         }
-        for path in past.iter().rev().chain(future.iter().rev()) {
-            let previous = load(path, None).inspect_err(|e| eprintln!("quorate: {e:#}")).ok();
-            let cause = match previous {
-                Some(previous) if previous.partial != state.partial => "covers a different subtree",
-                _ if is_empty(state) && !previous.as_ref().is_some_and(is_empty) => {
-                    "has no znodes, and may have lost its data"
-                }
-                Some(previous) if is_from_files && is_older(state, &previous, path) => {
-                    "is older (a stale member, a wrong --log-dir, or no new znode since a restore)"
-                }
-                Some(_) => break,
-                // A damaged file must neither stop new backups nor expose the intact ones.
-                None => continue,
-            };
-            bail!(
-                "cannot replace {}: the source {cause}; if that is intended, use another directory \
-                 or move the earlier backups aside",
-                path.display()
-            );
-        }
-        Ok(())
+        compare_with_newest(past, state, is_from_files)?;
+        compare_with_newest(future, state, is_from_files)
     }
 
     /// Removes the oldest backups. The new one always stays, even if the clock was set back.
@@ -99,6 +81,35 @@ impl Retention {
     }
 }
 
+/// Fails unless `state` may replace the last readable file in `backups`.
+fn compare_with_newest(
+    backups: &[PathBuf],
+    state: &TreeSnapshot,
+    is_from_files: bool,
+) -> Result<()> {
+    for path in backups.iter().rev() {
+        let previous = load(path, None).inspect_err(|e| eprintln!("quorate: {e:#}")).ok();
+        let cause = match previous {
+            Some(previous) if previous.partial != state.partial => "covers a different subtree",
+            _ if is_empty(state) && !previous.as_ref().is_some_and(is_empty) => {
+                "has no znodes, and may have lost its data"
+            }
+            Some(previous) if is_from_files && is_older(state, &previous, path) => {
+                "is older (a stale member, a wrong --log-dir, or no new znode since a restore)"
+            }
+            Some(_) => break,
+            // A damaged file must neither stop new backups nor expose the intact ones.
+            None => continue,
+        };
+        bail!(
+            "cannot replace {}: the source {cause}; if that is intended, use another directory \
+             or move the earlier backups aside",
+            path.display()
+        );
+    }
+    Ok(())
+}
+
 /// The time in the name of a backup; `None` for any other file.
 fn backup_time(path: &Path) -> Option<Timestamp> {
     let time = DateTime::strptime(FILE_NAME_FORMAT, path.file_name()?.as_encoded_bytes()).ok()?;
@@ -107,8 +118,9 @@ fn backup_time(path: &Path) -> Option<Timestamp> {
 
 /// The zxid alone does not decide: it goes back in a restore, and later writes need backups too.
 fn is_older(state: &TreeSnapshot, backup: &TreeSnapshot, path: &Path) -> bool {
-    state.zxid < backup.zxid
-        && backup_time(path).is_some_and(|time| state.latest_mtime() <= time.as_millisecond())
+    // The job's clock may have been behind the leader's, which sets the mtimes.
+    let written = backup_time(path).map_or(0, Timestamp::as_millisecond);
+    state.zxid < backup.zxid && state.latest_mtime() <= written.max(backup.latest_mtime())
 }
 
 fn is_empty(TreeSnapshot { tree, .. }: &TreeSnapshot) -> bool {

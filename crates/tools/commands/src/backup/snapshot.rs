@@ -116,6 +116,7 @@ pub(crate) fn detect_compression(path: &Path) -> Result<Compression> {
 /// If the file is corrupt, truncated or not a snapshot.
 pub(crate) fn load(path: &Path, begun: Option<Zxid>) -> Result<TreeSnapshot> {
     let name = || path.display().to_string();
+    let damaged = || format!("{}: damaged", path.display());
     let compression = detect_compression(path)?;
     let size = std::fs::metadata(path).with_context(name)?.len();
     let disk = ReadOnlyDisk::new(Progress::new(&format!("reading {}", path.display()), size));
@@ -129,13 +130,13 @@ pub(crate) fn load(path: &Path, begun: Option<Zxid>) -> Result<TreeSnapshot> {
             SnapshotItem::Acl(id, acl) => builder.acl(id, acl.to_vec()),
             SnapshotItem::Node(node) => {
                 latest = latest.max(Zxid(node.stat.mzxid.max(node.stat.pzxid)));
-                builder.node(&node).with_context(name)?;
+                builder.node(&node).with_context(damaged)?;
             }
             SnapshotItem::End(end) => trailer = end,
         }
     }
     let last = trailer.last_zxid.or(begun).unwrap_or(latest);
-    let mut tree = builder.finish(last).with_context(name)?;
+    let mut tree = builder.finish(last).with_context(damaged)?;
     let digest = trailer
         .digest
         .filter(|digest| digest.version == TxnDigest::VERSION && digest.tree == tree.digest());

@@ -91,7 +91,7 @@ fn retention_refuses_another_job_and_an_old_snapshot() -> Result<()> {
     run("restore", &[&file, "--data-dir", &old], "")?;
     play(server.address(), LATER)?;
     run("backup", &[&to, "--keep=1", &source], "")?;
-    // The comparison skips a backup that is dated in the future.
+    // A backup that is dated in the future does not hide the previous one.
     std::fs::copy(&file, format!("{to}/backup-2999-01-01T000000.000Z.gz"))?;
     let stale = [&to, "--keep=1", "--from-data", &old, "--log-dir", &old];
     let others_are_refused = || {
@@ -99,7 +99,7 @@ fn retention_refuses_another_job_and_an_old_snapshot() -> Result<()> {
         is_refused("backup", &[&to, "--keep=1", &source, "--path=/app"], "a different subtree")
     };
     others_are_refused()?;
-    // It also skips damaged backups, which do not stop new ones.
+    // Neither do damaged backups, and they do not stop new ones.
     for _ in 0..2 {
         let output = try_run("backup", &[&to, "--keep=9", &source], "")?;
         ensure!(output.status.success());
@@ -111,6 +111,25 @@ fn retention_refuses_another_job_and_an_old_snapshot() -> Result<()> {
     let running = std::fs::File::open(scratch.path())?;
     running.lock()?;
     is_refused("backup", &[&to, "--keep=1", &source], "another backup is running")
+}
+
+#[test]
+fn retention_protects_a_backup_with_a_wrong_date() -> Result<()> {
+    let (server, scratch) = (Server::start(ServerKind::QUORATE, config())?, tempfile::tempdir()?);
+    let (to, source) = (scratch.path().to_string_lossy(), format!("--server={}", server.address()));
+    let dated = |year| format!("{to}/backup-{year}-01-01T000000.000Z.gz");
+    let old = format!("{to}/old");
+    let stale = [&to, "--keep=1", "--from-data", &old, "--log-dir", &old];
+    play(server.address(), FIRST)?;
+    run("backup", &[&dated(2001), &source], "")?;
+    run("restore", &[&dated(2001), "--data-dir", &old], "")?;
+    play(server.address(), "create /later\n")?;
+    for misdated in [dated(2002), dated(2999)] {
+        run("backup", &[&misdated, &source], "")?;
+        is_refused("backup", &stale, &format!("{misdated}: the source is older"))?;
+        std::fs::remove_file(misdated)?;
+    }
+    run("backup", &stale, "").map(drop)
 }
 
 #[test]
