@@ -174,6 +174,10 @@ pub enum Input {
     },
     /// Bytes have arrived. The network may split the stream at any point, so the engine reassembles
     /// its own frames ([`InboundFrameBuffer`](crate::InboundFrameBuffer)).
+    ///
+    /// No bytes mean that a transfer on the connection makes progress of which the engine sees
+    /// nothing: the peer takes queued output, a part of a snapshot has arrived, or the host holds
+    /// back input until its disk has caught up. For a member that is catching up, that is contact.
     Received {
         /// The connection.
         link: LinkId,
@@ -384,6 +388,10 @@ pub enum Output {
     /// With an engine that orders requests, the snapshot is the state at exactly one position. That
     /// position is no earlier than the last delivery whose `after` record was durable. The snapshot
     /// may even include deliveries that the engine emits after this output.
+    ///
+    /// The engine sends all later entries on the link at once, whatever its limits for a slow
+    /// member are. The host queues them behind the snapshot, on disk if necessary. If it has no
+    /// room for them, it reports the link as down, and the transfer starts over.
     SendSnapshot {
         /// The connection.
         link: LinkId,

@@ -242,7 +242,11 @@ impl Paxos {
                 }
             }
             Message::Read(ReadIndexMessage::Request { number, level }) => {
-                self.handle_read(ReadRequester::Remote(link, number), level, now, out);
+                if self.has_backlog_for(from) {
+                    self.core.links.refuse_read::<Message>(link, number, out);
+                } else {
+                    self.handle_read(ReadRequester::Remote(link, number), level, now, out);
+                }
             }
             Message::Read(ReadIndexMessage::Response { number, at }) => {
                 self.core.service.read_answered(link, number, at, out);

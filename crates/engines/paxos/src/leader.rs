@@ -189,7 +189,7 @@ impl Paxos {
             leader.advance_readmissions(state, now, out);
         }
         leader.advance_reads(state, now, out);
-        leader.replicate(state, now, out);
+        leader.replicate(state, out);
         leader.advance_hand_over(state, out);
         self.step_down_if_removed(out);
     }
@@ -340,8 +340,6 @@ impl Leader {
             return;
         }
         let accepted = self.quorum_value(state, self.durable_slot, |progress| progress.matched);
-        state.log.retention.needed_behind =
-            self.peers.values().filter_map(Progress::retention_slot).min();
         state.mark_chosen(accepted.min(self.proposed), out);
     }
 

@@ -324,7 +324,6 @@ impl Log {
             self.chosen_bytes += bytes;
         }
         self.evict_delivered(RetentionPolicy::drops_max(count), journal);
-        self.retention.needed_behind = None;
     }
 
     /// The last slot that is both chosen and delivered.

@@ -7,7 +7,7 @@
 use crate::core::TimerKind;
 use crate::engine::{CloseReason, Paxos, Role};
 use crate::message::SnapshotBase;
-use base::Time;
+use base::{NodeId, Time};
 use broadcast::{LinkId, Output};
 use bytes::Bytes;
 
@@ -65,6 +65,32 @@ impl Paxos {
         }
         state.timers.set(TimerKind::Fetch, now + limits.heartbeat);
         self.keep_alive_during_fetch(link, now, out);
+    }
+
+    /// Counts progress as contact while this member catches up. One message may take longer than an
+    /// election timeout on a slow link, and the host may hold messages back for a slow disk.
+    pub(crate) fn record_transfer_progress(
+        &mut self,
+        link: LinkId,
+        bytes: &Bytes,
+        now: Time,
+        out: &mut Vec<Output>,
+    ) {
+        let state = &mut self.core;
+        state.snapshot_fetcher.progressed(link, now);
+        if state.service.catches_up_on(link) && !state.snapshot_fetcher.is_active() {
+            state.timers.set(TimerKind::Election, now + state.config.limits.election_timeout);
+            if bytes.is_empty() {
+                self.keep_alive_during_fetch(link, now, out);
+            }
+        }
+    }
+
+    /// Whether this member leads, and `node` still lags by many of the values after its snapshot.
+    pub(crate) fn has_backlog_for(&self, node: NodeId) -> bool {
+        let Role::Leading(leader) = &self.role else { return false };
+        let bytes_max = self.core.config.limits.inflight_bytes_max;
+        leader.peers.get(&node).is_some_and(|progress| progress.has_backlog(bytes_max))
     }
 
     /// Restarts the log after the snapshot, which is now durable. `rest` holds the bytes that

@@ -176,7 +176,9 @@ impl Raft {
         now: Time,
         out: &mut Vec<Output>,
     ) {
-        self.core.snapshot_fetcher.progressed(link, now);
+        if !self.core.service.is_serving() {
+            self.record_transfer_progress(link, &bytes, now, out);
+        }
         self.core.links.buffer_received(link, bytes);
         loop {
             let result = match self.core.links.read_next(link, now, &mut self.core.journal, out) {
@@ -309,7 +311,11 @@ impl Raft {
                 }
             }
             Message::Read(ReadIndexMessage::Request { number, level }) => {
-                self.handle_read(ReadRequester::Remote(link, number), level, now, out);
+                if self.has_backlog_for(from) {
+                    self.core.links.refuse_read::<Message>(link, number, out);
+                } else {
+                    self.handle_read(ReadRequester::Remote(link, number), level, now, out);
+                }
             }
             Message::Read(ReadIndexMessage::Response { number, at }) => {
                 self.core.service.read_answered(link, number, at, out);

@@ -153,7 +153,7 @@ impl Raft {
         }
         leader.become_primary(&mut self.core, out);
         leader.advance_reads(&mut self.core, now, out);
-        leader.replicate(&mut self.core, now, out);
+        leader.replicate(&mut self.core, out);
         leader.advance_transfer(&mut self.core, out);
         self.step_down_if_removed(now, out);
     }
@@ -176,8 +176,6 @@ impl Raft {
         let reached = leader.quorum_value(state, own, |progress| progress.matched);
         if reached > state.log.committed() && state.log.term(reached) == Some(state.term) {
             state.log.commit(reached);
-            state.log.retention.needed_behind =
-                leader.peers.values().filter_map(Progress::retention_index).min();
             state.log.deliver(&state.journal, out);
         }
     }
@@ -244,8 +242,8 @@ impl Raft {
         match hint {
             None => {
                 let before = progress.state;
-                progress.handle_append_accepted(index, log.base().0);
-                replication::trace_follower_sync(from, progress, before, log, out);
+                progress.handle_append_accepted(index);
+                replication::trace_follower_sync(from, progress, before, &self.core, out);
             }
             Some((hint, term)) => {
                 // If the logs diverge before the first entry in memory, move the probe to an index

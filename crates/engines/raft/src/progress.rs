@@ -11,7 +11,7 @@
 //! state      what the leader sends             until                            then
 //! Probe      one Append, and waits             an Append matches                Replicate
 //! Replicate  pipelined Appends                 an Append is rejected            Probe
-//! Snapshot   a snapshot, and nothing after it  the snapshot is installed        Replicate
+//! Snapshot   a snapshot, then every entry      the snapshot is installed        Replicate
 //! any                                          the connection breaks            Probe
 //! any but  Snapshot                            the next entry is compacted      Snapshot
 //! ```
@@ -57,7 +57,8 @@ pub(crate) struct Progress {
     /// The end of the leader's log when replication began. When `matched` reaches this index, the
     /// trace reports that the follower has joined.
     joins_at: Option<u64>,
-    /// Whether the follower was sent a snapshot and has not caught up since.
+    /// Whether the follower was sent a snapshot and has not caught up since. The window then does
+    /// not limit what it is sent.
     pub(crate) is_restoring: bool,
     /// The last commit index sent to the follower. A newer commit index can be sent without an
     /// `Append`.
@@ -135,12 +136,18 @@ impl Progress {
     }
 
     /// Returns true only once: on the first call after the follower has caught up to the index
-    /// given to [`Progress::begin_catch_up`].
-    pub(crate) fn take_caught_up(&mut self) -> bool {
-        let matched = self.matched;
-        let has_joined = self.joins_at.take_if(|index| *index <= matched).is_some();
-        self.is_restoring &= !has_joined;
-        has_joined
+    /// given to [`Progress::begin_catch_up`], and its backlog fits a window of `bytes_max`.
+    pub(crate) fn take_caught_up(&mut self, bytes_max: usize) -> bool {
+        if self.joins_at.is_none_or(|index| index > self.matched) || self.has_backlog(bytes_max) {
+            return false;
+        }
+        (self.joins_at, self.is_restoring) = (None, false);
+        true
+    }
+
+    /// Whether the entries that follow a snapshot are still too many for a window of `bytes_max`.
+    pub(crate) fn has_backlog(&self, bytes_max: usize) -> bool {
+        self.is_restoring && self.window.has_backlog(bytes_max)
     }
 
     /// Whether the follower is responsive, has caught up and may vote.
@@ -153,12 +160,6 @@ impl Progress {
         self.state == ReplicationState::Replicate && self.joins_at.is_none()
     }
 
-    /// While the follower catches up from a snapshot, the leader must keep the entries after the
-    /// returned index in memory.
-    pub(crate) fn retention_index(&self) -> Option<u64> {
-        self.is_restoring.then(|| self.next - 1)
-    }
-
     /// Whether the next `Append` carries entries. A repeated probe does not.
     pub(crate) fn next_append_has_entries(&self) -> bool {
         self.probes == 0
@@ -168,21 +169,9 @@ impl Progress {
     pub(crate) fn may_append(&self, last_index: u64, window: (usize, usize)) -> bool {
         match self.state {
             ReplicationState::Probe { paused } => !paused,
-            ReplicationState::Snapshot(_) => false,
-            ReplicationState::Replicate => self.next <= last_index && self.window.has_room(window),
-        }
-    }
-
-    /// Whether the backlog that follows a snapshot is being paced, and the next frame must wait.
-    /// Other followers are not paced, because their next entries might be dropped during a pause.
-    pub(crate) fn is_paused(&self, now: Time) -> bool {
-        self.is_restoring && self.window.is_paused(now)
-    }
-
-    /// Paces the backlog that follows a snapshot, after a frame of this many bytes.
-    pub(crate) fn pace_after_frame(&mut self, bytes: usize, now: Time) {
-        if self.is_restoring {
-            self.window.pause_after(bytes, now);
+            ReplicationState::Replicate | ReplicationState::Snapshot(_) => {
+                self.next <= last_index && (self.window.has_room(window) || self.is_restoring)
+            }
         }
     }
 
@@ -194,12 +183,13 @@ impl Progress {
                 self.probes += 1;
                 self.probed = self.probed.or(Some((last, bytes)).filter(|_| last >= self.next));
             }
-            ReplicationState::Replicate => {
+            ReplicationState::Replicate if !self.is_restoring => {
                 self.next = last + 1;
                 self.window.sent(last, bytes);
             }
-            ReplicationState::Snapshot(_) => {
-                unreachable!("nothing is appended during a snapshot transfer")
+            ReplicationState::Replicate | ReplicationState::Snapshot(_) => {
+                self.next = last + 1;
+                self.window.sent_behind_snapshot(last, bytes);
             }
         }
     }
@@ -210,9 +200,8 @@ impl Progress {
         (self.state, self.is_restoring) = (ReplicationState::Snapshot(index), true);
     }
 
-    /// The follower's log matches and is durable up to `index`. `base` is the last entry that the
-    /// leader no longer has in memory.
-    pub(crate) fn handle_append_accepted(&mut self, index: u64, base: u64) {
+    /// The follower's log matches and is durable up to `index`.
+    pub(crate) fn handle_append_accepted(&mut self, index: u64) {
         self.matched = self.matched.max(index);
         self.window.release_upto(index);
         match self.state {
@@ -225,10 +214,9 @@ impl Progress {
                     self.record_append_sent(last, bytes);
                 }
             }
-            // The installed snapshot may already be too old, if the log was compacted in the
-            // meantime. Replication then sends another one.
-            ReplicationState::Snapshot(at) if self.matched >= at.min(base) => {
-                self.become_replicate()
+            // The entries after the snapshot are already in flight.
+            ReplicationState::Snapshot(at) if self.matched >= at => {
+                self.state = ReplicationState::Replicate;
             }
             ReplicationState::Snapshot(_) => {}
             ReplicationState::Replicate => self.next = self.next.max(self.matched + 1),
@@ -273,7 +261,7 @@ mod tests {
     fn replicating() -> Progress {
         let mut progress = Progress::new(10, Time::ZERO);
         progress.record_append_sent(10, 0);
-        progress.handle_append_accepted(5, 0);
+        progress.handle_append_accepted(5);
         progress
     }
 
@@ -292,15 +280,15 @@ mod tests {
         let mut progress = Progress::new(10, Time::ZERO);
         progress.handle_append_rejected(10, 5);
         progress.record_append_sent(9, 40);
-        progress.handle_append_accepted(4, 0);
+        progress.handle_append_accepted(4);
         assert_eq!(progress.next, 5, "the response was to an earlier probe");
         let mut progress = Progress::new(10, Time::ZERO);
         progress.handle_append_rejected(10, 5);
         progress.record_append_sent(9, 40);
-        progress.handle_append_accepted(5, 0);
+        progress.handle_append_accepted(5);
         assert_eq!((progress.matched, progress.next), (5, 10));
         assert!(!progress.may_append(10, (1, 100)), "the entries are still in flight");
-        progress.handle_append_accepted(9, 0);
+        progress.handle_append_accepted(9);
         assert!(progress.may_append(10, (1, 100)));
     }
 
@@ -309,11 +297,11 @@ mod tests {
         let mut progress = replicating();
         [6, 7, 8].into_iter().for_each(|last| progress.record_append_sent(last, 10));
         assert!(!progress.may_append(10, WINDOW), "three frames are in flight");
-        progress.handle_append_accepted(7, 0);
+        progress.handle_append_accepted(7);
         assert!(progress.may_append(10, WINDOW), "an acknowledgement is cumulative");
         progress.record_append_sent(9, 95);
         assert!(!progress.may_append(10, WINDOW), "105 bytes are in flight");
-        progress.handle_append_accepted(9, 0);
+        progress.handle_append_accepted(9);
         assert!(progress.may_append(10, WINDOW));
     }
 
@@ -321,8 +309,8 @@ mod tests {
     fn scenario_49_late_responses_do_not_regress_progress() {
         let mut progress = replicating();
         progress.record_append_sent(8, 1);
-        progress.handle_append_accepted(8, 0);
-        progress.handle_append_accepted(6, 0);
+        progress.handle_append_accepted(8);
+        progress.handle_append_accepted(6);
         assert_eq!((progress.matched, progress.next), (8, 9));
         progress.handle_append_rejected(7, 2);
         assert_eq!((progress.state, progress.next), (ReplicationState::Replicate, 9), "stale");
@@ -342,26 +330,24 @@ mod tests {
     }
 
     #[test]
-    fn scenario_65_a_snapshot_ends_when_an_acknowledgement_reaches_the_log() {
+    fn scenario_65_entries_follow_a_snapshot_beyond_the_window_until_the_follower_is_close() {
         let mut progress = Progress::new(100, Time::ZERO);
         progress.record_snapshot_sent(50);
-        assert!(!progress.may_append(100, WINDOW), "scenario 63: nothing until it is resolved");
-        progress.handle_append_accepted(30, 40);
-        assert_eq!(
-            progress.state,
-            ReplicationState::Snapshot(50),
-            "the next entry is compacted away"
-        );
-        progress.handle_append_accepted(45, 40);
-        assert_eq!((progress.state, progress.next), (ReplicationState::Replicate, 46));
-        progress.record_snapshot_sent(60);
-        progress.handle_append_accepted(60, 80);
-        assert_eq!(
-            progress.state,
-            ReplicationState::Replicate,
-            "the snapshot is installed, but too old"
-        );
-        assert_eq!(progress.next, 61, "so another one is due");
+        for last in 51..=60 {
+            assert!(progress.may_append(100, WINDOW), "{last}");
+            progress.record_append_sent(last, 40);
+        }
+        progress.handle_append_accepted(30);
+        assert_eq!(progress.state, ReplicationState::Snapshot(50), "a stale response");
+        progress.handle_append_accepted(50);
+        assert_eq!((progress.state, progress.next), (ReplicationState::Replicate, 61));
+        progress.begin_catch_up(55);
+        progress.handle_append_accepted(58);
+        assert!(!progress.take_caught_up(WINDOW.1), "80 bytes are in flight");
+        progress.handle_append_accepted(59);
+        assert!(progress.take_caught_up(WINDOW.1));
+        progress.record_append_sent(61, 60);
+        assert!(!progress.may_append(100, WINDOW), "the window applies again");
         progress.record_snapshot_sent(90);
         progress.disconnected();
         assert_eq!(progress.state, ReplicationState::Probe { paused: false }, "scenario 64");

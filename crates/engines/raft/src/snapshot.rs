@@ -9,7 +9,7 @@ use crate::engine::{Raft, Role};
 use crate::follower::{CloseReason, stop_diverged};
 use crate::frames::Message;
 use crate::log::Log;
-use base::{Time, Zxid};
+use base::{NodeId, Time, Zxid};
 use broadcast::{LinkId, Output};
 use bytes::Bytes;
 use replication::Configuration;
@@ -82,9 +82,40 @@ impl Raft {
         }
         state.timers.set(TimerKind::Fetch, now + limits.heartbeat);
         if state.service.follows(link) {
-            let message = Message::HeartbeatResponse { term: state.term, round: 0 };
-            state.links.send(link, &message, state.hard_state_lsn, out);
+            self.send_keepalive(link, out);
         }
+    }
+
+    fn send_keepalive(&mut self, link: LinkId, out: &mut Vec<Output>) {
+        let state = &mut self.core;
+        let message = Message::HeartbeatResponse { term: state.term, round: 0 };
+        state.links.send(link, &message, state.hard_state_lsn, out);
+    }
+
+    /// Counts progress as contact while this member catches up. One message may take longer than an
+    /// election timeout on a slow link, and the host may hold messages back for a slow disk.
+    pub(crate) fn record_transfer_progress(
+        &mut self,
+        link: LinkId,
+        bytes: &Bytes,
+        now: Time,
+        out: &mut Vec<Output>,
+    ) {
+        self.core.snapshot_fetcher.progressed(link, now);
+        if self.core.service.catches_up_on(link) && !self.core.snapshot_fetcher.is_active() {
+            let longest = self.core.config.limits.follower_timeout();
+            self.core.timers.set(TimerKind::Election, now + longest);
+            if bytes.is_empty() {
+                self.send_keepalive(link, out);
+            }
+        }
+    }
+
+    /// Whether this member leads, and `node` still lags by many of the entries after its snapshot.
+    pub(crate) fn has_backlog_for(&self, node: NodeId) -> bool {
+        let Role::Leader(leader) = &self.role else { return false };
+        let bytes_max = self.core.config.limits.inflight_bytes_max;
+        leader.peers.get(&node).is_some_and(|progress| progress.has_backlog(bytes_max))
     }
 
     /// Restarts the log after the snapshot, which is now durable. `rest` holds the bytes that

@@ -74,7 +74,8 @@ pub struct ReplicationLimits {
     /// size divided by the acknowledgement latency.
     pub inflight_max: usize,
     /// The maximum bytes of unacknowledged entries per follower. Default: 64 MiB. This limits the
-    /// memory that a leader uses for a slow follower. The last frame sent may exceed the limit.
+    /// memory that a leader uses for a slow follower. The last frame sent may exceed the limit. The
+    /// entries that follow a snapshot are exempt: see [`broadcast::Output::SendSnapshot`].
     pub inflight_bytes_max: usize,
     /// The maximum bytes of uncommitted items on the leader. Further proposals are refused as
     /// [`Full`](broadcast::RejectionReason::Full), but a single item is always accepted. Default:
@@ -86,9 +87,8 @@ pub struct ReplicationLimits {
     /// entries written during a member's restart.
     pub recent_entries: usize,
     /// The maximum total size of the delivered entries in memory, in bytes. Default: 64 MiB. Old
-    /// entries are dropped if either this limit or `recent_entries` is exceeded. More entries are
-    /// kept while a member catches up, and the next writes free them in steps: see
-    /// [`RetentionPolicy`].
+    /// entries are dropped if either this limit or `recent_entries` is exceeded. Totem keeps more
+    /// while a member catches up, and the next writes free them in steps: see [`RetentionPolicy`].
     pub recent_bytes: usize,
 }
 

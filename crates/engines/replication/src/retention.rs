@@ -1,8 +1,8 @@
 //! Which delivered entries a log keeps in memory for lagging members.
 //!
-//! A member that receives a snapshot also needs all entries written during the transfer. On a busy
-//! ensemble these entries exceed the normal limit. If they were dropped, the member would receive
-//! one snapshot after another and never serve.
+//! A Totem member that has caught up enters the ring, and then takes its last missing entries from
+//! another member's memory. On a busy ensemble these exceed the normal limit. If they were dropped,
+//! the member would receive one snapshot after another and never serve.
 
 /// The [`ReplicationLimits`](crate::ReplicationLimits) for delivered entries, and the exception for
 /// a member that is catching up.

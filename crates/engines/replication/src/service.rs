@@ -93,6 +93,13 @@ impl ServiceRoleState {
         self.leader().is_some_and(|(_, on)| on == link)
     }
 
+    /// Whether this member follows a leader on this connection, and does not serve yet.
+    #[must_use]
+    #[inline]
+    pub fn catches_up_on(&self, link: LinkId) -> bool {
+        self.view == ServingRole::WithoutQuorum && self.follows(link)
+    }
+
     /// The connection to the primary, if the service is a replica.
     #[must_use]
     #[inline]
@@ -271,10 +278,7 @@ impl ServiceRoleState {
                 self.following.reads.insert(self.reads_sent, tag);
             }
             (ReadRequester::Local(tag), None) => reject(tag, RejectionReason::NotPrimary, out),
-            (ReadRequester::Remote(link, number), _) => {
-                let response = ReadIndexMessage::Response { number, at: None };
-                links.send(link, &M::from(response), Lsn::ZERO, out);
-            }
+            (ReadRequester::Remote(link, number), _) => links.refuse_read::<M>(link, number, out),
         }
     }
 

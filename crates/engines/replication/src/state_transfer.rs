@@ -8,6 +8,7 @@
 //! 3. The host receives and installs the snapshot, and reports when it is durable.
 
 use crate::links::{EngineMessage, PeerLinks};
+use crate::reads::ReadIndexMessage;
 use base::{Lsn, Time, Zxid};
 use broadcast::{LinkId, Output};
 use std::time::Duration;
@@ -118,5 +119,16 @@ impl PeerLinks {
         self.send(link, message, Lsn::ZERO, out);
         self.flush(link, out);
         out.push(Output::SendSnapshot { link });
+    }
+
+    /// Refuses another member's read request. After a snapshot, a follower needs a response before
+    /// it may serve, and repeats the request. The leader refuses it while the follower lags.
+    pub fn refuse_read<M: EngineMessage + From<ReadIndexMessage>>(
+        &mut self,
+        link: LinkId,
+        number: u64,
+        out: &mut Vec<Output>,
+    ) {
+        self.send(link, &M::from(ReadIndexMessage::Response { number, at: None }), Lsn::ZERO, out);
     }
 }

@@ -1,16 +1,16 @@
 //! Flow control: the frames that a leader has in flight to one follower.
+//!
+//! The window does not hold back the entries that follow a snapshot. The leader keeps few entries
+//! in memory, so it hands each one to the connection at once, and the host queues them behind the
+//! snapshot. The window then only measures that backlog.
 
-use base::Time;
 use std::collections::VecDeque;
-use std::time::Duration;
 
 /// Unacknowledged frames, oldest first, each with its last index and its size in bytes.
 #[derive(Clone, Debug, Default, Hash)]
 pub struct InflightWindow {
     frames: VecDeque<(u64, usize)>,
     bytes: usize,
-    /// When the pause after the last frame of a backlog ends.
-    resumes: Time,
 }
 
 impl InflightWindow {
@@ -20,22 +20,25 @@ impl InflightWindow {
         self.frames.len() < frames && self.bytes < bytes
     }
 
-    /// Whether the next frame for a member that is catching up must wait. Encoding a whole backlog
-    /// at once would delay the leader's clients. The pause ends early when all frames are
-    /// acknowledged, so it needs no timer.
+    /// Whether the backlog that follows a snapshot is still too long for a window of `bytes_max`.
+    /// Half of the window stays free, so that the next burst does not leave the follower behind.
     #[must_use]
-    pub fn is_paused(&self, now: Time) -> bool {
-        !self.frames.is_empty() && now < self.resumes
-    }
-
-    /// Begins the pause that follows a frame of this many bytes.
-    pub fn pause_after(&mut self, bytes: usize, now: Time) {
-        self.resumes = now + Duration::from_nanos(bytes as u64 * PAUSE_NS_PER_BYTE);
+    pub fn has_backlog(&self, bytes_max: usize) -> bool {
+        self.bytes > bytes_max / 2
     }
 
     /// Records a sent frame with its last index and the bytes of its entries.
     pub fn sent(&mut self, last: u64, bytes: usize) {
         self.frames.push_back((last, bytes));
+        self.bytes += bytes;
+    }
+
+    /// Like [`InflightWindow::sent`], for a frame that follows a snapshot. There may be millions of
+    /// those, so small ones share a record.
+    pub fn sent_behind_snapshot(&mut self, last: u64, bytes: usize) {
+        let is_long = self.frames.len() >= SEPARATE_FRAMES_MAX;
+        let merged = self.frames.pop_back_if(|(_, size)| is_long && *size < MERGED_BYTES_MAX);
+        self.frames.push_back((last, bytes + merged.map_or(0, |(_, size)| size)));
         self.bytes += bytes;
     }
 
@@ -52,26 +55,23 @@ impl InflightWindow {
     }
 }
 
-/// Without acknowledgements, a backlog is sent at up to 100 MB/s.
-const PAUSE_NS_PER_BYTE: u64 = 10;
+/// A backlog with more frames than this merges the later ones.
+const SEPARATE_FRAMES_MAX: usize = 1024;
+/// A record takes no further frames once it has this many bytes.
+const MERGED_BYTES_MAX: usize = 256 << 10;
 
 #[cfg(test)]
 mod tests {
-    use super::InflightWindow;
-    use base::Time;
-    use std::time::Duration;
+    use super::{InflightWindow, SEPARATE_FRAMES_MAX};
 
     #[test]
-    fn pause_ends_with_time_or_with_the_last_acknowledgement() {
-        let (mut window, at) =
-            (InflightWindow::default(), |ms| Time::ZERO + Duration::from_millis(ms));
-        window.sent(1, 1_000_000);
-        window.sent(2, 1_000_000);
-        window.pause_after(1_000_000, at(5));
-        assert!(window.is_paused(at(14)) && !window.is_paused(at(15)));
-        window.release_upto(1);
-        assert!(window.is_paused(at(5)));
-        window.release_upto(2);
-        assert!(!window.is_paused(at(5)));
+    fn long_backlog_takes_few_records_and_drains_completely() {
+        let mut window = InflightWindow::default();
+        (1..=1_000_000).for_each(|index| window.sent_behind_snapshot(index, 100));
+        assert!(window.frames.len() < 2 * SEPARATE_FRAMES_MAX, "{}", window.frames.len());
+        window.release_upto(900_000);
+        assert!(window.has_backlog(19_000_000) && !window.has_backlog(21_000_000));
+        window.release_upto(1_000_000);
+        assert!(!window.has_backlog(0));
     }
 }

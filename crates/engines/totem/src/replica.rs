@@ -32,6 +32,7 @@ mod announcements;
 mod config;
 mod deprecated;
 mod epochs;
+mod feed;
 mod frames;
 mod links;
 mod message;
@@ -119,6 +120,7 @@ pub struct Replica {
     proposed: VecDeque<(RequestTag, ItemBatch)>,
     reads: PendingReads,
     incoming_snapshot: Option<IncomingSnapshot>,
+    feeds: feed::Feeds,
     /// For each link to a member that is catching up, the committed zxid at the time when the last
     /// batch of entries was sent.
     backlog_sent_at: BTreeMap<LinkId, Zxid>,
@@ -269,6 +271,7 @@ impl Replica {
             proposed: VecDeque::new(),
             reads: PendingReads::default(),
             incoming_snapshot: None,
+            feeds: feed::Feeds::default(),
             backlog_sent_at: BTreeMap::default(),
             members,
             ring_candidates: Arc::default(),

@@ -10,6 +10,7 @@
 //! Source: ZooKeeper's `Leader` and `LearnerHandler`.
 
 mod broadcast;
+pub(crate) mod catch_up;
 mod discovery;
 pub(crate) mod handshake;
 mod liveness;
@@ -27,7 +28,7 @@ use bytes::Bytes;
 pub(crate) use liveness::LISTEN_RETRY;
 use peers::{LearnerConnection, LearnerStage, LearnersByLink};
 use reads::PendingReads;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use trace::EnsembleEvent as Event;
 use wire::quorum::{Packet, PacketKind, packet_len};
 
@@ -80,6 +81,8 @@ pub(crate) struct LeaderState {
     /// learner a snapshot even if that discards the learner's log, because the learner is needed
     /// for a quorum.
     is_sync_overdue: bool,
+    /// The commit points at the recent ticks, oldest first. See [`catch_up`].
+    recent_commits: VecDeque<Zxid>,
 }
 
 /// The phases of a leader. Each ends when a quorum has done its part.
@@ -128,6 +131,7 @@ impl LeaderState {
             conflicting_voter: None,
             announced_voters: None,
             is_sync_overdue: false,
+            recent_commits: VecDeque::new(),
         };
         leader_state.listen(state, out);
         leader_state.try_propose_epoch(state, now, out);
@@ -255,7 +259,13 @@ impl LeaderState {
     ) -> Result<(), StepDownReason> {
         let Some(learner) = self.learners.get_mut(&link) else { return Ok(()) };
         learner.last_contact = now;
+        if bytes.is_empty() {
+            learner.record_link_progress();
+        }
         learner.inbound.push(bytes);
+        if self.is_synchronizing() {
+            self.extend_synchronization(state, link, now);
+        }
         let limit = state.limits.packet_size_max;
         while let Some(learner) = self.learners.get_mut(&link) {
             let frame = match learner.inbound.next(|bytes| packet_len(bytes, limit)) {
@@ -298,6 +308,12 @@ impl LeaderState {
                 self.handle_learner_info(state, link, kind, &packet, now, out)
             }
             LearnerStage::EpochOffered => self.handle_epoch_ack(state, link, &packet, now, out),
+            LearnerStage::Synced | LearnerStage::Installed
+                if kind == Some(PacketKind::UpToDate) =>
+            {
+                self.handle_progress_report(state, link, Zxid(packet.zxid), out);
+                Ok(())
+            }
             LearnerStage::Synced => self.handle_new_leader_ack(state, link, &packet, out),
             LearnerStage::Installed | LearnerStage::Active => {
                 self.handle_active_packet(state, link, kind, frame, &packet, out)
@@ -343,7 +359,7 @@ impl LeaderState {
                     out.push(Output::Forwarded { from: link, node, letter: frame.clone() });
                 }
             }
-            Some(_) | None => {} // no learner sends these
+            Some(_) | None => {} // a late progress report, or a packet that no learner sends
         }
         Ok(())
     }

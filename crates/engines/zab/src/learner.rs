@@ -8,10 +8,11 @@
 //! - Until the leader is established, only entries that were already committed are delivered.
 //!
 //! Source: ZooKeeper's `Learner` and `Follower`. Deviation: a leader sends some COMMITs before it
-//! has a quorum. This learner delays the delivery of those entries until UPTODATE, when the quorum
-//! exists.
+//! has a quorum. This learner delays the delivery of those entries until UPTODATE, or a commit in
+//! the new epoch, shows that the quorum exists.
 
 mod active;
+mod catch_up;
 mod join;
 pub(crate) mod master;
 mod queue;
@@ -55,6 +56,9 @@ pub(crate) struct LearnerState {
     began: Time,
     /// When data last arrived from the leader, or the current stage began.
     last_contact: Time,
+    /// When to report progress next; `None` unless this learner is synchronizing, and the leader
+    /// takes such reports.
+    report_at: Option<Time>,
     /// The backoff before the next connection attempt.
     retry: Duration,
     /// The epoch of the leader, once it is known.
@@ -134,6 +138,7 @@ impl LearnerState {
             inbound: InboundFrameBuffer::default(),
             began: now,
             last_contact: now,
+            report_at: None,
             retry: RETRY_FIRST,
             epoch: 0,
             identity: None,
@@ -233,6 +238,7 @@ impl LearnerState {
     /// The next time at which [`LearnerState::handle_timeout`] has something to do.
     pub(crate) fn deadline(&self, state: &CommonMemberState) -> Time {
         let own = self.own_deadline(state);
+        let own = self.report_at.map_or(own, |at| own.min(at));
         self.observers.as_ref().map_or(own, |observers| own.min(observers.deadline()))
     }
 
@@ -263,6 +269,7 @@ impl LearnerState {
         if let Some(observers) = &mut self.observers {
             observers.handle_timeout(state, now, out);
         }
+        self.report_progress(state, now, out);
         if self.own_deadline(state) > now {
             return Ok(());
         }
@@ -306,9 +313,12 @@ impl LearnerState {
         now: Time,
         out: &mut Vec<Output>,
     ) -> Result<(), StopFollowingReason> {
-        // The leader may be a ZooKeeper server, which does not say why it has given up.
+        // A leader that takes no progress reports, such as ZooKeeper, may have run out of time.
         let is_syncing = self.sync_method().is_some() && !self.is_active();
-        if is_syncing && now.since(self.began) >= state.limits.init_time() {
+        if is_syncing
+            && self.report_at.is_none()
+            && now.since(self.began) >= state.limits.init_time()
+        {
             state.log_sync_timeout(self.master, out);
         }
         if self.stage == JoinStage::Dialling && !self.masters.is_empty() {
@@ -392,8 +402,11 @@ impl LearnerState {
         match self.stage {
             JoinStage::Registered => self.handle_leader_info(state, kind, &packet, out),
             JoinStage::Promised => self.handle_sync_method(state, kind, &packet, out),
-            JoinStage::Syncing | JoinStage::Installed => {
-                self.handle_sync_packet(state, kind, frame, &packet, out)
+            JoinStage::Syncing => self.handle_sync_packet(state, kind, frame, &packet, out),
+            JoinStage::Installed => {
+                self.handle_sync_packet(state, kind, frame, &packet, out)?;
+                self.apply_backlog(state, out);
+                Ok(())
             }
             JoinStage::Active => self.handle_active_packet(state, kind, frame, &packet, out),
             JoinStage::Dialling

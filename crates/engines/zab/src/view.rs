@@ -97,7 +97,7 @@ fn packet_view(kind: PacketKind) -> MessageDescription {
             ("NEWLEADER", "Synchronization: the history is complete; store it with the new epoch.")
         }
         PacketKind::UpToDate => {
-            ("UPTODATE", "Says that a quorum has the leader's history, so clients may be served.")
+            ("UPTODATE", "From the leader: clients may be served. From a learner: its progress.")
         }
     };
     MessageDescription::new(name, about)

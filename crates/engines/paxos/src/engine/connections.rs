@@ -16,7 +16,9 @@ impl Paxos {
         now: Time,
         out: &mut Vec<Output>,
     ) {
-        self.core.snapshot_fetcher.progressed(link, now);
+        if !self.core.service.is_serving() {
+            self.record_transfer_progress(link, &bytes, now, out);
+        }
         self.core.links.buffer_received(link, bytes);
         loop {
             let result = match self.core.links.read_next(link, now, &mut self.core.journal, out) {

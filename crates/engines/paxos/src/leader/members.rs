@@ -164,10 +164,7 @@ impl Leader {
             let is_gone = |node: &NodeId| !members.configuration.is_member(*node);
             let gone: Vec<NodeId> = self.peers.keys().copied().filter(is_gone).collect();
             // This is the last chance to tell these members of their removal.
-            for (_, progress) in self.peers.iter_mut().filter(|(node, _)| is_gone(node)) {
-                progress.is_restoring = false;
-            }
-            self.replicate(state, now, out);
+            self.replicate(state, out);
             gone.iter().for_each(|node| drop(self.peers.remove(node)));
             if self.transfer.target().is_some_and(|to| !members.is_voter(to)) {
                 self.transfer.cancel();

@@ -58,9 +58,9 @@ pub(crate) struct Progress {
     /// The last slot of the leader's log when the member began to follow. When the member reaches
     /// this slot, the leader emits a trace event that the member has joined.
     joins_at: Option<u64>,
-    /// Whether the member has installed a snapshot and has not caught up since. The values that it
-    /// has missed are then paced.
-    pub(super) is_restoring: bool,
+    /// The slot of the snapshot that the member was sent, if it has not caught up since. The window
+    /// then does not limit what it is sent.
+    restores_from: Option<u64>,
 }
 
 impl Progress {
@@ -78,7 +78,7 @@ impl Progress {
             round: 0,
             last_contact: now,
             joins_at: None,
-            is_restoring: false,
+            restores_from: None,
         }
     }
 
@@ -103,14 +103,9 @@ impl Progress {
         self.readmission.iter_mut().for_each(|step| step.is_sent = false);
     }
 
-    /// While the member catches up, the leader must keep the values after the returned slot in
-    /// memory.
-    pub(super) fn retention_slot(&self) -> Option<u64> {
-        match self.state {
-            ReplicationState::Waiting => None,
-            ReplicationState::State(slot) => Some(slot),
-            ReplicationState::Streaming => self.joins_at.map(|_| self.matched),
-        }
+    /// Whether the values that follow a snapshot are still too many for a window of `bytes_max`.
+    pub(crate) fn has_backlog(&self, bytes_max: usize) -> bool {
+        self.restores_from.is_some() && self.window.has_backlog(bytes_max)
     }
 
     /// Resets the replication state after a connection loss, because everything that was in flight
@@ -175,18 +170,23 @@ impl Paxos {
         leader.is_chosen_current = false;
         let links = &self.core.links;
         let votes = links.link_to(from).and_then(|link| links.peer_votes(link)).unwrap_or(votes);
-        (progress.next, progress.matched, progress.votes) = (upto + 1, upto, votes);
+        (progress.matched, progress.votes) = (upto, votes);
         (progress.last_contact, progress.commit_sent) = (now, 0);
-        progress.window.clear();
+        progress.restores_from.take_if(|slot| *slot > upto);
+        if progress.restores_from.is_some() {
+            progress.window.release_upto(upto); // the values after the snapshot are in flight
+        } else {
+            progress.next = upto + 1;
+            progress.window.clear();
+        }
         progress.joins_at = Some(proposed);
-        progress.is_restoring = matches!(progress.state, ReplicationState::State(_));
         progress.state = ReplicationState::Streaming;
         if upto >= log.base_slot() {
             let (learner, method) = (from, SyncMethod::Diff);
             let (from, upto) = (log.zxid_at(upto), log.delivery_position().at);
             emit(Event::LearnerSynced { learner, method, from, upto }, out);
         }
-        report_caught_up(from, progress, out);
+        report_caught_up(&self.core, from, progress, out);
         Ok(())
     }
 
@@ -209,7 +209,7 @@ impl Paxos {
         leader.is_chosen_current = false;
         (progress.matched, progress.last_contact) = (progress.matched.max(upto), now);
         progress.window.release_upto(upto);
-        report_caught_up(from, progress, out);
+        report_caught_up(&self.core, from, progress, out);
         Ok(())
     }
 
@@ -223,10 +223,17 @@ impl Paxos {
 }
 
 /// Reports in the trace that a member has caught up.
-fn report_caught_up(learner: NodeId, progress: &mut Progress, out: &mut Vec<Output>) {
-    let matched = progress.matched;
-    if progress.joins_at.take_if(|slot| *slot <= matched).is_some() {
-        progress.is_restoring = false;
+#[inline]
+fn report_caught_up(
+    state: &CommonMemberState,
+    learner: NodeId,
+    progress: &mut Progress,
+    out: &mut Vec<Output>,
+) {
+    if progress.joins_at.is_some_and(|slot| slot <= progress.matched)
+        && !progress.has_backlog(state.config.limits.inflight_bytes_max)
+    {
+        (progress.joins_at, progress.restores_from) = (None, None);
         emit(Event::LearnerJoined { learner }, out);
     }
 }
@@ -266,34 +273,20 @@ impl Leader {
     }
 
     /// Sends every member as much as its window allows.
-    pub(super) fn replicate(
-        &mut self,
-        state: &mut CommonMemberState,
-        now: Time,
-        out: &mut Vec<Output>,
-    ) {
+    pub(super) fn replicate(&mut self, state: &mut CommonMemberState, out: &mut Vec<Output>) {
         let mut encoded_accept: Option<EncodedAccept> = None;
         let (ballot, proposed, chosen) = (self.ballot, self.proposed, state.log.last_chosen_slot());
         for (node, progress) in &mut self.peers {
-            if progress.state != ReplicationState::Streaming {
-                continue;
-            }
-            let has_backlog = progress.is_restoring;
-            while may_send(state, progress, proposed)
-                && !(has_backlog && progress.window.is_paused(now))
-            {
+            while may_send(state, progress, proposed) {
                 let first = progress.next;
                 if first <= state.log.base_slot() {
                     send_snapshot_to_member(state, ballot, *node, progress, out);
-                    break;
+                    continue;
                 }
                 let again =
                     encoded_accept.take().filter(|encoded_accept| encoded_accept.first == first);
                 let accept = again.unwrap_or_else(|| encode_accept(state, ballot, first, proposed));
                 send_accept(state, *node, progress, &accept, chosen, out);
-                if has_backlog {
-                    progress.window.pause_after(accept.size, now);
-                }
                 encoded_accept = Some(accept);
             }
             let upto = chosen.min(progress.next.saturating_sub(1));
@@ -311,8 +304,8 @@ impl Leader {
 fn may_send(state: &CommonMemberState, progress: &Progress, proposed: u64) -> bool {
     let limits = &state.config.limits;
     let window = (limits.inflight_max, limits.inflight_bytes_max);
-    let is_due = progress.state == ReplicationState::Streaming && progress.next <= proposed;
-    is_due && progress.window.has_room(window)
+    let is_due = progress.next <= proposed && progress.state != ReplicationState::Waiting;
+    is_due && (progress.window.has_room(window) || progress.restores_from.is_some())
 }
 
 fn send_accept(
@@ -328,7 +321,10 @@ fn send_accept(
         return;
     };
     progress.next = accept.last + 1;
-    progress.window.sent(accept.last, accept.size);
+    match progress.restores_from {
+        None => progress.window.sent(accept.last, accept.size),
+        Some(_) => progress.window.sent_behind_snapshot(accept.last, accept.size),
+    }
     progress.commit_sent = progress.commit_sent.max(chosen.min(accept.last));
     state.links.send_frame(link, accept.frame.clone(), Lsn::ZERO, out);
 }
@@ -362,12 +358,15 @@ fn send_snapshot_to_member(
     progress: &mut Progress,
     out: &mut Vec<Output>,
 ) {
-    let Some(link) = state.links.link_to(node) else { return };
+    let Some(link) = state.links.link_to(node) else { return progress.disconnected() };
     let (position, members) = state.log.snapshot_base(&state.journal);
     let base =
         SnapshotBase { history: state.history_id(), mark: position, members: (*members).clone() };
     state.links.send_snapshot(link, &Message::State { ballot, begin: Box::new(base) }, out);
     progress.state = ReplicationState::State(position.slot);
+    (progress.next, progress.restores_from) = (position.slot + 1, Some(position.slot));
+    progress.joins_at = None;
+    progress.window.clear();
     let (learner, method, upto) = (node, SyncMethod::Snap, position.place.at);
     emit(Event::LearnerSynced { learner, method, from: base::Zxid::ZERO, upto }, out);
 }

@@ -83,7 +83,7 @@ impl Leader {
             let is_gone = |node: &NodeId| !configuration.is_member(*node);
             let gone: Vec<NodeId> = self.peers.keys().copied().filter(is_gone).collect();
             for node in gone {
-                self.notify_removed_member(state, node, now, out);
+                self.notify_removed_member(state, node, out);
             }
             if self.transfer.target().is_some_and(|to| !configuration.is_voter(to)) {
                 self.end_transfer(state);
@@ -96,14 +96,8 @@ impl Leader {
         &mut self,
         state: &mut CommonMemberState,
         node: NodeId,
-        now: Time,
         out: &mut Vec<Output>,
     ) {
-        if let Some(progress) = self.peers.get_mut(&node).filter(|progress| progress.is_restoring) {
-            // The removal may be among the entries that pacing has held back.
-            progress.is_restoring = false;
-            self.replicate(state, now, out);
-        }
         let Some(progress) = self.peers.remove(&node) else { return };
         if let Some(link) = state.links.link_to(node) {
             let commit = state.log.committed().min(progress.next - 1);

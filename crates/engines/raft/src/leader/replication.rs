@@ -5,7 +5,7 @@
 use super::Leader;
 use crate::core::CommonMemberState;
 use crate::frames::{self, Message};
-use crate::log::{Entry, Log};
+use crate::log::Entry;
 use crate::progress::{Progress, ReplicationState};
 use base::{Lsn, NodeId, Time};
 use broadcast::{LinkId, Output};
@@ -23,16 +23,11 @@ struct EncodedAppend {
 
 impl Leader {
     /// Sends every follower as much as its window allows.
-    pub(super) fn replicate(
-        &mut self,
-        state: &mut CommonMemberState,
-        now: Time,
-        out: &mut Vec<Output>,
-    ) {
+    pub(super) fn replicate(&mut self, state: &mut CommonMemberState, out: &mut Vec<Output>) {
         let mut append = None;
         for (node, progress) in &mut self.peers {
             if may_append(state, progress) || unsent_commit_index(state, progress).is_some() {
-                replicate_to(state, *node, progress, &mut append, now, out);
+                replicate_to(state, *node, progress, &mut append, out);
             }
         }
     }
@@ -77,15 +72,15 @@ fn replicate_to(
     node: NodeId,
     progress: &mut Progress,
     encoded_append: &mut Option<EncodedAppend>,
-    now: Time,
     out: &mut Vec<Output>,
 ) {
     let Some(link) = state.links.link_to(node) else { return };
     let committed = state.log.committed();
-    while may_append(state, progress) && !progress.is_paused(now) {
+    while may_append(state, progress) {
         let prev = progress.next - 1;
         let Some(prev_term) = state.log.term(prev) else {
-            return send_snapshot(state, node, progress, link, out);
+            send_snapshot(state, node, progress, link, out);
+            continue;
         };
         if !progress.next_append_has_entries() {
             let (term, entries) = (state.term, Vec::new());
@@ -98,7 +93,6 @@ fn replicate_to(
         let again = encoded_append.take().filter(|encoded_append| encoded_append.prev == prev);
         let append = again.unwrap_or_else(|| encode_append(state, prev, prev_term));
         progress.record_append_sent(append.last, append.size);
-        progress.pace_after_frame(append.size, now);
         progress.commit_sent = progress.commit_sent.max(committed.min(append.last));
         state.links.send_frame(link, append.frame.clone(), Lsn::ZERO, out);
         *encoded_append = Some(append);
@@ -134,9 +128,10 @@ pub(super) fn trace_follower_sync(
     learner: NodeId,
     progress: &mut Progress,
     before: ReplicationState,
-    log: &Log,
+    state: &CommonMemberState,
     out: &mut Vec<Output>,
 ) {
+    let log = &state.log;
     if progress.state == ReplicationState::Replicate && before != ReplicationState::Replicate {
         progress.begin_catch_up(log.last_index());
         if !progress.is_restoring {
@@ -145,7 +140,7 @@ pub(super) fn trace_follower_sync(
             emit(Event::LearnerSynced { learner, method, from, upto }, out);
         }
     }
-    if progress.take_caught_up() {
+    if progress.take_caught_up(state.config.limits.inflight_bytes_max) {
         emit(Event::LearnerJoined { learner }, out);
     }
 }

@@ -194,11 +194,11 @@ fn the_log_on_disk_is_compacted_after_a_checkpoint() {
 
 #[test]
 fn one_snapshot_is_enough_under_write_load() {
-    for check in [scenarios::catches_up_with_one_snapshot, scenarios::backlog_is_sent_in_steps] {
-        let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-        (cluster.setup.limits.recent_entries, cluster.setup.limits.append_size_max) = (1, 100);
-        check(cluster);
-    }
+    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
+    let limits = &mut cluster.setup.limits;
+    (limits.recent_entries, limits.recent_bytes, limits.append_size_max) = (1, 1, 100);
+    (limits.inflight_max, limits.inflight_bytes_max) = (1, 100);
+    scenarios::catches_up_with_one_snapshot(cluster);
 }
 
 #[test]

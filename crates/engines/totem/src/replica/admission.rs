@@ -103,8 +103,8 @@ impl Replica {
 
     /// Periodically reports that this member has no quorum, and which voters are missing.
     pub(super) fn report_missing_quorum(&mut self, now: Time, out: &mut Vec<Output>) {
-        // The advice for a lost quorum would be wrong on a member that stays out because it is slow.
-        if self.serving_epoch().is_some() || self.stall_monitor.is_withdrawn() {
+        // The advice for a lost quorum would be wrong on a member that stays out of the ring.
+        if self.serving_epoch().is_some() || self.stays_out_of_ring() {
             self.leader_search = None;
             return;
         }
@@ -128,8 +128,8 @@ impl Replica {
     }
 }
 
-/// Skips a random count of ring numbers at a restart. Members compare their logs by epoch, so a disk
-/// and a restored copy of it must not both go on to write entries in the same epoch.
+/// Skips a random count of ring numbers at a restart. Members compare their logs by epoch, so a
+/// disk and a restored copy of it must not both go on to write entries in the same epoch.
 pub(super) fn skip_ring_numbers(reserved: u64, mut rng: Rng) -> u64 {
     if reserved == 0 { 0 } else { reserved + rng.below(SKIPPED_RINGS_MAX) }
 }

@@ -19,7 +19,12 @@ use broadcast::{LinkId, Output};
 pub(super) enum SettingsAnnouncement {
     /// The settings in the file of a legacy member.
     Legacy(Vec<String>),
-    Current(AnnouncedSettings, MemberHealth),
+    Current {
+        settings: AnnouncedSettings,
+        health: MemberHealth,
+        /// Whether the member understands the messages of [`super::feed`].
+        offers_feed: bool,
+    },
 }
 
 impl SettingsAnnouncement {
@@ -38,7 +43,11 @@ impl SettingsAnnouncement {
             evidence: SettingsSource::from_name(evidence),
         };
         let health = MemberHealth::from_name(values(HEALTH_KEY).next().unwrap_or_default());
-        SettingsAnnouncement::Current(settings, health)
+        SettingsAnnouncement::Current {
+            settings,
+            health,
+            offers_feed: lines.iter().any(|line| line == FEED_OFFER),
+        }
     }
 }
 
@@ -54,6 +63,7 @@ impl Replica {
         settings.extend(origin.iter().map(|line| format!("{ORIGIN_KEY}={line}")));
         settings.extend(file.iter().map(|line| format!("{FILE}={line}")));
         settings.push(format!("{HEALTH_KEY}={}", self.stall_monitor.announced.name()));
+        settings.extend((!self.feeds.is_disabled).then(|| FEED_OFFER.to_owned()));
         let message = LinkMessage::Announcement { settings, is_back: link.is_accepted() };
         self.links.send(link, &message, Lsn::ZERO, out);
     }
@@ -109,9 +119,17 @@ impl Replica {
     /// this is the connection that `node` has dialled.
     pub(super) fn link_for_requests(&self, node: NodeId) -> Option<LinkId> {
         let reads_reversed = |link: &LinkId| {
-            matches!(self.announcements.get(link), Some(SettingsAnnouncement::Current(..)))
+            matches!(self.announcements.get(link), Some(SettingsAnnouncement::Current { .. }))
         };
         self.links.link_to(node).or_else(|| self.links.any_link_to(node).filter(reads_reversed))
+    }
+
+    /// Whether the member on this connection takes subscriptions.
+    pub(super) fn offers_feed(&self, link: LinkId) -> bool {
+        matches!(
+            self.announcements.get(&link),
+            Some(SettingsAnnouncement::Current { offers_feed: true, .. })
+        )
     }
 
     /// Sends a request or a reply, regardless of which side has dialled the connection.
@@ -131,3 +149,4 @@ const EVIDENCE_KEY: &str = "evidence";
 const ORIGIN_KEY: &str = "origin";
 const FILE: &str = "file";
 const HEALTH_KEY: &str = "condition";
+const FEED_OFFER: &str = "feed=1";

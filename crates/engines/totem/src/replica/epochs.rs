@@ -2,7 +2,7 @@
 
 use super::frames::RUNS_MAX;
 use super::message::{LogSummary, OrderedMessage};
-use super::{HISTORY, Replica, TimerKind, emit_event};
+use super::{Replica, TimerKind, emit_event};
 use crate::contract::DeliveredMessage;
 use crate::replica::config::EPOCH;
 use crate::ring_id::RingId;
@@ -85,6 +85,7 @@ impl Replica {
         (self.current_ring, self.is_without_ring) = ((ring, members), false);
         self.packet_map = Default::default();
         self.round = 0;
+        self.end_subscription_if_returning();
         self.broadcast_log_report(now);
     }
 
@@ -188,12 +189,11 @@ impl Replica {
     /// Commits all entries up to this index.
     pub(super) fn commit_upto(&mut self, now: Time, upto: u64, out: &mut Vec<Output>) {
         self.log.commit(upto);
-        if let EpochPhase::Primary(epoch) | EpochPhase::Filling(PendingEpoch { epoch, .. }) =
-            &self.phase
-            && epoch.members.len() < self.current_ring.1.len()
-        {
-            // A member of the ring is catching up and may request entries from any other member, so
-            // keep the entries in memory.
+        if !self.feeds.outgoing.is_empty() {
+            self.feed_subscribers(out);
+        }
+        // A member that is catching up takes its last entries from another member's memory.
+        if !self.feeds.outgoing.is_empty() || self.has_member_outside_epoch() {
             self.log.retention.needed_behind = Some(0);
         }
         self.log.deliver(&self.journal, out);
@@ -202,6 +202,14 @@ impl Replica {
             let configuration = Arc::clone(configuration);
             self.record_committed_members(index, configuration, now, out);
         }
+    }
+
+    fn has_member_outside_epoch(&self) -> bool {
+        matches!(
+            &self.phase,
+            EpochPhase::Primary(epoch) | EpochPhase::Filling(PendingEpoch { epoch, .. })
+                if epoch.members.len() < self.current_ring.1.len()
+        )
     }
 
     /// Handles a member's report. Once all have reported, every member computes the same history.
@@ -244,7 +252,7 @@ impl Replica {
         let counts_lost = best.configuration.is_pair() && best.configuration.voters().any(votes);
         let counts = |node: NodeId| votes(node) || counts_lost && reports.contains_key(&node);
         let is_quorum = best.configuration.is_quorum(counts);
-        if !is_quorum {
+        if !is_quorum || self.feeds.subscription.is_some() {
             return self.stop_serving(out);
         }
         let me = self.config.me;
@@ -273,6 +281,7 @@ impl Replica {
         let end = best.last_index();
         let number = self.current_ring.0.seq << 16 | u64::from(self.round);
         let members: BTreeSet<NodeId> = shares.keys().copied().collect();
+        self.end_feeds(|node| members.contains(&node));
         let timed_request_proposer =
             members.iter().copied().find(|node| best.configuration.is_voter(*node));
         let epoch = ActiveEpoch { number, members, timed_request_proposer };
@@ -474,23 +483,5 @@ impl Replica {
         let Some(next) = next else { return };
         self.has_proposed_members = Some(index);
         self.submit_to_ring(now, &OrderedMessage::Members { epoch: number, configuration: next });
-    }
-
-    /// The history id sent in greetings. It is 0 while the log is empty, and 1 if the log started
-    /// from an empty state. Any other value is the number of the state from which the log started.
-    pub(super) fn greeting_history_id(&self) -> u64 {
-        match self.history {
-            0 => u64::from(self.log.last_index() > 0),
-            history => history,
-        }
-    }
-
-    /// Permanently adopts the history id of another member's snapshot.
-    pub(super) fn adopt_history_id(&mut self, history: u64, out: &mut Vec<Output>) {
-        if history > 1 && self.history != history {
-            self.history = history;
-            let record = Record::Register { name: HISTORY, value: history.cast_signed() };
-            self.journal.persist(record, out);
-        }
     }
 }

@@ -2,7 +2,7 @@
 //! connections.
 
 use super::message::{LinkMessage, LogSummary, OrderedMessage, RingCandidates, SnapshotBase};
-use base::{NodeId, Zxid};
+use base::{NodeId, Time, Zxid};
 use broadcast::{ItemBatch, LogSlot};
 use bytes::{BufMut, Bytes};
 use replication::frames::{
@@ -151,6 +151,15 @@ fn read_configuration(body: &mut &[u8]) -> DecodeResult<Configuration> {
     Configuration::decode(std::mem::take(body)).map_err(|_| "invalid member list")
 }
 
+fn put_log_end(out: &mut Vec<u8>, kind: u8, end: Option<(u64, u64)>) {
+    out.put_u8(kind);
+    end.iter().for_each(|(index, epoch)| put_words(out, &[*index, *epoch]));
+}
+
+fn read_log_end(body: &mut &[u8]) -> DecodeResult<Option<(u64, u64)>> {
+    Ok(if body.is_empty() { None } else { Some(read_words::<2>(body)?.into()) })
+}
+
 fn put_greeting(out: &mut Vec<u8>, greeting: &HandshakeGreeting) {
     out.put_u16_le(greeting.version);
     put_words(out, &[greeting.cluster, greeting.history, greeting.from.0]);
@@ -181,9 +190,11 @@ impl LinkMessage {
                 out.put_u8(if *is_back { DATAGRAM_BACK } else { DATAGRAM });
                 out.put_slice(datagram);
             }
-            LinkMessage::Fetch { behind } => {
-                out.put_u8(FETCH);
-                behind.iter().for_each(|(index, epoch)| put_words(out, &[*index, *epoch]));
+            LinkMessage::Fetch { behind } => put_log_end(out, FETCH, *behind),
+            LinkMessage::Subscribe { behind } => put_log_end(out, SUBSCRIBE, *behind),
+            LinkMessage::Probe { sent } | LinkMessage::Echo { sent } => {
+                out.put_u8(if matches!(self, LinkMessage::Probe { .. }) { PROBE } else { ECHO });
+                put_words(out, &[sent.0]);
             }
             LinkMessage::Entries { first, entries, is_all } => {
                 out.put_slice(&[ENTRIES, u8::from(*is_all)]);
@@ -235,8 +246,10 @@ impl LinkMessage {
                 let datagram = frame.slice_ref(std::mem::take(body));
                 LinkMessage::Datagram { datagram, is_back: kind == DATAGRAM_BACK }
             }
-            FETCH if body.is_empty() => LinkMessage::Fetch { behind: None },
-            FETCH => LinkMessage::Fetch { behind: Some(read_words::<2>(body)?.into()) },
+            FETCH => LinkMessage::Fetch { behind: read_log_end(body)? },
+            SUBSCRIBE => LinkMessage::Subscribe { behind: read_log_end(body)? },
+            PROBE => LinkMessage::Probe { sent: Time(read_words::<1>(body)?[0]) },
+            ECHO => LinkMessage::Echo { sent: Time(read_words::<1>(body)?[0]) },
             ENTRIES => {
                 let is_all = read_flags(body, 1)? == 1;
                 let (first, entries) = read_entries(body)?;
@@ -255,7 +268,7 @@ impl LinkMessage {
                 LinkMessage::Members { members: candidates, is_back: kind == RING_CANDIDATES_BACK }
             }
             TOUCH => LinkMessage::Touch { letter: frame.slice_ref(std::mem::take(body)) },
-            REVERSED if matches!(body.first(), Some(&(FETCH | TOUCH | ENTRIES | STATE))) => {
+            REVERSED if body.first().is_some_and(|kind| REVERSIBLE.contains(kind)) => {
                 LinkMessage::Reversed(Box::new(LinkMessage::read_body(frame, body)?))
             }
             _ => return Err("unknown message type"),
@@ -278,11 +291,18 @@ impl replication::EngineMessage for LinkMessage {
 
     fn is_asked(&self) -> bool {
         match self {
-            LinkMessage::Hello(..) | LinkMessage::Fetch { .. } | LinkMessage::Touch { .. } => true,
+            LinkMessage::Hello(..)
+            | LinkMessage::Fetch { .. }
+            | LinkMessage::Subscribe { .. }
+            | LinkMessage::Probe { .. }
+            | LinkMessage::Touch { .. } => true,
             LinkMessage::Announcement { is_back, .. }
             | LinkMessage::Datagram { is_back, .. }
             | LinkMessage::Members { is_back, .. } => !is_back,
-            LinkMessage::Welcome(_) | LinkMessage::State(_) | LinkMessage::Entries { .. } => false,
+            LinkMessage::Welcome(_)
+            | LinkMessage::State(_)
+            | LinkMessage::Entries { .. }
+            | LinkMessage::Echo { .. } => false,
             LinkMessage::Reversed(message) => !message.is_asked(),
         }
     }
@@ -302,6 +322,9 @@ impl replication::EngineMessage for LinkMessage {
             LinkMessage::Announcement { .. }
             | LinkMessage::Datagram { .. }
             | LinkMessage::Fetch { .. }
+            | LinkMessage::Subscribe { .. }
+            | LinkMessage::Probe { .. }
+            | LinkMessage::Echo { .. }
             | LinkMessage::Entries { .. }
             | LinkMessage::State(_)
             | LinkMessage::Members { .. }
@@ -336,6 +359,10 @@ const ANNOUNCEMENT: u8 = 10;
 const ANNOUNCEMENT_BACK: u8 = 11;
 const ENTRIES: u8 = 12;
 const REVERSED: u8 = 13;
+const SUBSCRIBE: u8 = 14;
+const PROBE: u8 = 15;
+const ECHO: u8 = 16;
+const REVERSIBLE: [u8; 7] = [FETCH, TOUCH, ENTRIES, STATE, SUBSCRIBE, PROBE, ECHO];
 
 #[cfg(test)]
 mod tests;

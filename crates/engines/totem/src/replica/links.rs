@@ -76,6 +76,12 @@ impl Replica {
                 self.handle_ring_candidates(from, candidates, now, out)
             }
             LinkMessage::Fetch { behind } => self.serve_catch_up_request(link, behind, out),
+            LinkMessage::Subscribe { behind } => self.begin_feed(link, behind, out),
+            LinkMessage::Probe { sent } => self.send_on_link(link, LinkMessage::Echo { sent }, out),
+            LinkMessage::Echo { sent } => self.handle_echo(sent, now, out),
+            LinkMessage::Entries { first, entries, .. } if self.feeds.subscription.is_some() => {
+                self.append_fed_entries(first, entries, now, out);
+            }
             LinkMessage::Entries { first, entries, is_all } => {
                 self.append_catch_up_entries((first, entries, is_all), now, out);
             }
@@ -204,7 +210,7 @@ impl Replica {
         }
         (self.ring_candidates, self.has_new_candidates) =
             (self.compute_ring_candidates().into(), true);
-        let is_apart = self.stall_monitor.is_withdrawn() || self.links.admission.is_empty();
+        let is_apart = self.stays_out_of_ring() || self.links.admission.is_empty();
         let others = self.ring_candidates.members().filter(|_| !is_apart);
         let nodes: BTreeSet<NodeId> = others.chain([self.config.me]).collect();
         if self.allowed != nodes {

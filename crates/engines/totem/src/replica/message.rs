@@ -1,7 +1,7 @@
 //! The replicas' messages: ordered broadcasts in the ring, and point-to-point messages on
 //! connections.
 
-use base::{NodeId, Zxid};
+use base::{NodeId, Time, Zxid};
 use broadcast::ItemBatch;
 use bytes::Bytes;
 use replication::log::Entry;
@@ -105,6 +105,19 @@ pub(crate) enum LinkMessage {
     Fetch {
         behind: Option<(u64, u64)>,
     },
+    /// Like `Fetch`, but the receiver also sends all entries that it commits later. Only for
+    /// members that have announced that they understand it, as are `Probe` and `Echo`.
+    Subscribe {
+        behind: Option<(u64, u64)>,
+    },
+    /// A subscriber measures its backlog. `sent` is the time on its own clock.
+    Probe {
+        sent: Time,
+    },
+    /// The response to `Probe`. It follows all entries that were committed before.
+    Echo {
+        sent: Time,
+    },
     /// Committed entries. `is_all` is set if there are no further committed entries.
     Entries {
         first: u64,
@@ -125,9 +138,9 @@ pub(crate) enum LinkMessage {
     Touch {
         letter: Bytes,
     },
-    /// A message in the opposite of its usual direction: `Fetch` or `Touch` from the member that
-    /// accepted the connection, or `Entries` or `State` from the member that dialled it. Legacy
-    /// members cannot read it.
+    /// A message in the opposite of its usual direction: a request or `Touch` from the member that
+    /// accepted the connection, or a response from the member that dialled it. Legacy members
+    /// cannot read it.
     Reversed(Box<LinkMessage>),
 }
 

@@ -129,7 +129,7 @@ impl Replica {
     pub fn file_settings(&self) -> Option<BTreeMap<NodeId, Option<&[String]>>> {
         let file = |node: NodeId| match self.announcement_of(node) {
             _ if node == self.config.me => Some(&self.settings.own.file[..]),
-            Some(SettingsAnnouncement::Current(settings, _)) => Some(&settings.file[..]),
+            Some(SettingsAnnouncement::Current { settings, .. }) => Some(&settings.file[..]),
             Some(SettingsAnnouncement::Legacy(_)) | None => None,
         };
         Some(self.serving_epoch()?.members.iter().map(|node| (*node, file(*node))).collect())
@@ -150,7 +150,7 @@ impl Replica {
         out: &mut Vec<Output>,
     ) {
         let (origin, source) = match told {
-            SettingsAnnouncement::Current(settings, _) => {
+            SettingsAnnouncement::Current { settings, .. } => {
                 self.settings.legacy_files.remove(&from);
                 (&settings.origin, settings.evidence)
             }
@@ -197,10 +197,10 @@ impl Replica {
             SettingsAnnouncement::Legacy(file) => &[file, &self.config.alike[..]].concat(),
             // The peer has weaker evidence. It receives this member's origin before it receives any
             // datagram, and then either adopts that origin or disconnects.
-            SettingsAnnouncement::Current(settings, _) if settings.evidence < own.evidence => {
+            SettingsAnnouncement::Current { settings, .. } if settings.evidence < own.evidence => {
                 return Ok(());
             }
-            SettingsAnnouncement::Current(settings, _) => &settings.origin,
+            SettingsAnnouncement::Current { settings, .. } => &settings.origin,
         };
         describe_first_mismatch(&own.origin, origin).map_or(Ok(()), |difference| {
             Err(format!(

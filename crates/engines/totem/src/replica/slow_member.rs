@@ -11,7 +11,6 @@
 
 use super::Replica;
 use super::announcements::SettingsAnnouncement;
-use super::epochs::EpochPhase;
 use crate::RingTimeouts;
 use crate::message::Message;
 use base::{Lsn, Time};
@@ -189,8 +188,7 @@ impl Replica {
     /// Whether this member may withdraw. A member that is catching up never withdraws: it delays no
     /// other member, and installing a snapshot is itself a stall.
     fn may_withdraw(&self) -> bool {
-        let catches_up =
-            self.incoming_snapshot.is_some() || matches!(self.phase, EpochPhase::Behind(_));
+        let catches_up = self.incoming_snapshot.is_some() || self.is_catching_up();
         !catches_up && self.has_other_healthy_quorum(MemberHealth::Prompt)
     }
 
@@ -199,7 +197,7 @@ impl Replica {
         let configuration = self.log.configuration().1;
         let is_in_ring = |node| self.ring.members().contains(&node);
         let is_healthy = |node| match self.announcement_of(node) {
-            Some(SettingsAnnouncement::Current(_, health)) => *health >= least,
+            Some(SettingsAnnouncement::Current { health, .. }) => *health >= least,
             Some(SettingsAnnouncement::Legacy(_)) | None => false,
         };
         // If this member's ring is a quorum, no other ring serves. The announcement of a member

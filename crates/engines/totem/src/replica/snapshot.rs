@@ -5,16 +5,18 @@
 //!    or the whole new state.
 //! 2. The host receives the snapshot on the connection, installs it, and reports when it is
 //!    durable.
-//! 3. The member fetches, in batches, the entries that were committed in the meantime. The other
-//!    members keep those entries in memory and continue to accept writes.
-//! 4. The member asks all members of the ring to send their reports again. By now it lacks only a
-//!    few entries, so it takes part in the next epoch.
+//! 3. The member receives the entries that were committed in the meantime; see [`super::feed`].
+//!
+//! If either member runs release 1.0 or earlier, the receiver instead stays in the ring, and
+//! fetches those entries in batches from the sender's memory. It then asks all members of the ring
+//! to send their reports again. By now it lacks only a few entries, so it takes part in the next
+//! epoch.
 
 use super::epochs::EpochPhase;
 use super::message::{LinkMessage, OrderedMessage, SnapshotBase};
-use super::{Replica, TimerKind};
+use super::{HISTORY, Replica, TimerKind};
 use base::{NodeId, Time};
-use broadcast::{LinkId, Output};
+use broadcast::{LinkId, Output, Record};
 use bytes::Bytes;
 use replication::Configuration;
 use replication::log::{Entry, Log};
@@ -59,12 +61,16 @@ impl Replica {
             if let Some(link) = self.link_for_requests(owner) {
                 let last = self.log.last_index();
                 let behind = (last == self.log.committed()).then(|| (last, self.log.last_term()));
+                if !self.feeds.is_disabled && self.offers_feed(link) {
+                    return self.subscribe(link, behind, now, out);
+                }
                 self.send_on_link(link, LinkMessage::Fetch { behind }, out);
             }
-        } else {
+        } else if self.feeds.subscription.is_none() {
             return;
         }
         self.timers.set(TimerKind::Fetch, now + limits.heartbeat * 5);
+        self.probe_backlog(now, out);
     }
 
     /// Responds to [`LinkMessage::Fetch`].
@@ -76,7 +82,8 @@ impl Replica {
     ) {
         let Some((last, _)) = behind.filter(|(last, epoch)| self.log.term(*last) == Some(*epoch))
         else {
-            return self.send_snapshot(link, out);
+            self.send_snapshot(link, out);
+            return;
         };
         let (first, decided) = (last + 1, self.log.committed());
         let mut entries = self.entry_batch(first, decided);
@@ -120,10 +127,11 @@ impl Replica {
 
     /// Sends this member's snapshot to another member. A snapshot includes only committed entries,
     /// so this member need not be in an epoch. Waiting for an epoch could deadlock, because the
-    /// next epoch may be unable to begin until the other member has the snapshot.
-    fn send_snapshot(&mut self, link: LinkId, out: &mut Vec<Output>) {
+    /// next epoch may be unable to begin until the other member has the snapshot. Returns the index
+    /// after which the other member's log continues.
+    pub(super) fn send_snapshot(&mut self, link: LinkId, out: &mut Vec<Output>) -> Option<u64> {
         if self.log.committed() == 0 {
-            return; // the requester will retry
+            return None; // the requester will retry
         }
         self.backlog_sent_at.remove(&link);
         let (index, epoch, at, configuration) = self.log.snapshot_base(&self.journal);
@@ -133,6 +141,7 @@ impl Replica {
         self.send_on_link(link, LinkMessage::State(base), out);
         self.links.flush(link, out);
         out.push(Output::SendSnapshot { link });
+        Some(index)
     }
 
     /// Starts to receive a snapshot.
@@ -151,9 +160,8 @@ impl Replica {
         if self.incoming_snapshot.is_some() {
             return Err("another state transfer is in progress".to_owned());
         }
-        let is_behind = matches!(self.phase, EpochPhase::Behind(_));
-        if index <= self.log.committed() || !is_behind {
-            if is_behind {
+        if index <= self.log.committed() || !self.is_catching_up() {
+            if matches!(self.phase, EpochPhase::Behind(_)) {
                 // A snapshot was in flight when the members reported, and has since arrived or been
                 // lost. Request new reports, because the other members' logs may now hold all
                 // entries that this member lacks.
@@ -179,6 +187,7 @@ impl Replica {
         if let Some(snapshot) = self.incoming_snapshot.as_mut().filter(|f| f.link == link) {
             snapshot.progressed_at = now;
         }
+        self.subscription_progressed(link, now);
     }
 
     /// Records that the host has received the whole snapshot.
@@ -199,6 +208,7 @@ impl Replica {
         let Some(snapshot) = self.incoming_snapshot.take_if(|f| f.link == link) else { return };
         let IncomingSnapshot { mark, configuration, .. } = snapshot;
         self.log.reset_to_snapshot(mark, configuration, &mut self.journal, out);
+        self.subscription_advanced(now);
         self.update_allowed_nodes(now, out);
         self.handle_fetch_timer(now, out);
         self.handle_bytes(link, rest, now, out);
@@ -229,8 +239,28 @@ impl Replica {
     /// Handles a lost connection, which aborts any incomplete snapshot transfer on it.
     pub(super) fn abort_snapshot_fetch(&mut self, link: LinkId, now: Time, out: &mut Vec<Output>) {
         self.backlog_sent_at.remove(&link);
+        self.feeds.outgoing.remove(&link);
+        self.end_subscription(link, now, out);
         if self.incoming_snapshot.take_if(|f| f.link == link && !f.is_complete).is_some() {
             self.handle_fetch_timer(now, out);
+        }
+    }
+
+    /// The history id sent in greetings. It is 0 while the log is empty, and 1 if the log started
+    /// from an empty state. Any other value is the number of the state from which the log started.
+    pub(super) fn greeting_history_id(&self) -> u64 {
+        match self.history {
+            0 => u64::from(self.log.last_index() > 0),
+            history => history,
+        }
+    }
+
+    /// Permanently adopts the history id of another member's snapshot.
+    pub(super) fn adopt_history_id(&mut self, history: u64, out: &mut Vec<Output>) {
+        if history > 1 && self.history != history {
+            self.history = history;
+            let record = Record::Register { name: HISTORY, value: history.cast_signed() };
+            self.journal.persist(record, out);
         }
     }
 }

@@ -45,7 +45,9 @@ impl Replica {
         let role = match &self.phase {
             _ if self.is_halted => Role::Silent,
             EpochPhase::Primary(_) if self.serving_epoch().is_some() => Role::Primary,
-            EpochPhase::NoQuorum if self.ring.is_operational() => Role::Minority,
+            EpochPhase::NoQuorum if self.ring.is_operational() && !self.is_catching_up() => {
+                Role::Minority
+            }
             EpochPhase::Primary(_)
             | EpochPhase::NoQuorum
             | EpochPhase::Reporting(_)
@@ -61,6 +63,12 @@ impl Replica {
             epoch: self.epoch,
             decided_at: self.log.committed_at(),
         }
+    }
+
+    /// The member at the other end of a connection.
+    #[must_use]
+    pub fn peer_on_link(&self, link: broadcast::LinkId) -> Option<NodeId> {
+        self.links.node(link)
     }
 
     /// The metrics of this member's ring.

@@ -43,6 +43,9 @@ pub(crate) fn format_link_message(message: &LinkMessage) -> Option<String> {
         | LinkMessage::Touch { .. } => None,
         LinkMessage::Reversed(message) => format_link_message(message),
         LinkMessage::Fetch { .. } => Some("Fetch".to_owned()),
+        LinkMessage::Subscribe { .. } => Some("Subscribe".to_owned()),
+        LinkMessage::Probe { .. } => Some("Probe".to_owned()),
+        LinkMessage::Echo { .. } => Some("Echo".to_owned()),
         LinkMessage::Entries { first, entries, .. } => {
             Some(format!("{} entries from {first}", entries.len()))
         }

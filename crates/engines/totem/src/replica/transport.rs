@@ -193,7 +193,7 @@ impl Replica {
     /// same path as a token. If members can agree on a ring through these datagrams, they can
     /// therefore also pass the ring's token.
     pub(super) fn send_to_connected(&mut self, datagram: &Bytes, out: &mut Vec<Output>) {
-        if !self.stall_monitor.is_withdrawn() {
+        if !self.stays_out_of_ring() {
             self.send_datagram_to_each(self.connected_members(), datagram, out);
         }
     }

@@ -1,6 +1,7 @@
 //! The handshake packets with which a learner joins. Used by leaders and by followers that serve
 //! observers.
 
+use super::catch_up::CatchUpProgress;
 use super::peers::{LearnerConnection, LearnerStage};
 use super::sync::SyncPlan;
 use crate::core::{CommonMemberState, EPOCH_MAX, emit_event, epoch_start_zxid};
@@ -101,7 +102,7 @@ impl LearnerConnection {
     ) {
         let method = sync_method_of(plan);
         self.stage = LearnerStage::Synced;
-        self.synced_upto = upto;
+        (self.synced_upto, self.catch_up) = (upto, Some(CatchUpProgress::default()));
         self.was_sent_snapshot = method == SyncMethod::Snap;
         emit_event(Event::LearnerSynced { learner: self.node, method, from, upto }, out);
     }

@@ -60,6 +60,7 @@ impl LeaderState {
             self.is_sync_overdue = true;
             self.synchronize_all(state, out);
         }
+        self.sample_commit_point(state);
         self.drop_silent_learners(state, now, out)?;
         self.drop_slow_followers(state, now, out)?;
         // Members of the quorum may have left before this leader was established.
@@ -112,6 +113,7 @@ impl LeaderState {
     }
 
     /// Closes the connections of followers that do not acknowledge a proposal within `syncLimit`.
+    /// For a follower that is catching up, that time counts from its last progress.
     fn drop_slow_followers(
         &mut self,
         state: &CommonMemberState,
@@ -124,13 +126,16 @@ impl LeaderState {
             if learner.is_observer || learner.stage != LearnerStage::Active {
                 continue;
             }
+            let progressed_at = learner.last_catch_up_progress(now).unwrap_or(Time::ZERO);
+            let is_late = |since: Time| now.since(since) > state.limits.sync_time();
             match learner.awaited_ack {
                 Some((at, since)) if learner.acknowledged < at => {
-                    if now.since(since) > state.limits.sync_time() {
+                    if is_late(since.max(progressed_at)) {
                         slow.push(link);
                     }
                 }
-                Some(_) | None => {
+                awaited => {
+                    learner.catch_up.take_if(|_| awaited.is_some_and(|(_, since)| !is_late(since)));
                     learner.awaited_ack = Some((last, now)).filter(|_| last.counter() > 0)
                 }
             }

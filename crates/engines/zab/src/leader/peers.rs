@@ -1,6 +1,7 @@
 //! The state that a leader keeps per learner, and that a follower keeps per observer that it
 //! serves.
 
+use super::catch_up::CatchUpProgress;
 use super::sync::SyncPlan;
 use crate::core::CommonMemberState;
 use crate::identity::EnsembleIdentity;
@@ -41,6 +42,8 @@ pub(crate) struct LearnerConnection {
     /// A proposal that the learner must acknowledge within `syncLimit`, and the time at which that
     /// timeout started.
     pub(crate) awaited_ack: Option<(Zxid, Time)>,
+    /// `None` unless the learner is catching up.
+    pub(crate) catch_up: Option<CatchUpProgress>,
 }
 
 /// The stages of a learner, in order. From `Synced` on, it receives all new entries.
@@ -80,6 +83,7 @@ impl LearnerConnection {
             pings: VecDeque::new(),
             acked_ping_round: 0,
             awaited_ack: None,
+            catch_up: None,
         }
     }
 

@@ -6,6 +6,7 @@
 //! nothing, regardless of when it joins. Source: Junqueira, Reed, Serafini, "Zab", DSN 2011, phase
 //! 2.
 
+use super::catch_up::REPORTS_WELCOME;
 use super::handshake::check_new_leader_ack;
 use super::peers::{LearnerConnection, LearnerStage, has_too_many_syncs};
 use super::sync::{SyncPlan, choose_sync_plan};
@@ -126,7 +127,7 @@ impl LeaderState {
         learner.acknowledged = learner.acknowledged.max(learner.synced_upto);
         let who = learner.node;
         if self.is_established() {
-            self.activate_learner(state, link, out);
+            self.activate_unless_lagging(state, link, out);
             self.synchronize_all(state, out);
             return Ok(());
         }
@@ -178,7 +179,7 @@ impl LeaderState {
         let learners = self.learners.iter().filter(|(_, learner)| waiting(learner.stage));
         let links: Vec<LinkId> = learners.map(|(link, _)| *link).collect();
         for link in links {
-            self.activate_learner(state, link, out);
+            self.activate_unless_lagging(state, link, out);
         }
         self.synchronize_all(state, out);
     }
@@ -189,12 +190,6 @@ impl LeaderState {
         let mut candidates = self.followers_with_entry(state.history.last_zxid());
         candidates.extend(self.installed.iter().copied().filter(|node| *node != state.me));
         candidates
-    }
-
-    fn activate_learner(&mut self, state: &CommonMemberState, link: LinkId, out: &mut Vec<Output>) {
-        if let Some(learner) = self.learners.get_mut(&link) {
-            learner.send_up_to_date(state, link, out);
-        }
     }
 }
 
@@ -301,13 +296,14 @@ impl LearnerConnection {
     ) {
         let HistoryDiff { learner_zxid, plan, log, last, committed_count } = diff;
         let mut frame = Vec::new();
+        let offer = self.has_reported.then_some(REPORTS_WELCOME);
         let from = match plan {
             SyncPlan::Diff { upto, from } => {
-                put_packet(&mut frame, PacketKind::Diff, upto.0, None);
+                put_packet(&mut frame, PacketKind::Diff, upto.0, offer);
                 from
             }
             SyncPlan::Trunc { to, from } => {
-                put_packet(&mut frame, PacketKind::Trunc, to.0, None);
+                put_packet(&mut frame, PacketKind::Trunc, to.0, offer);
                 from
             }
             SyncPlan::Snap | SyncPlan::ReadLog => {
@@ -315,7 +311,7 @@ impl LearnerConnection {
                 // rest are sent after it. The snapshot's zxid must belong to a real entry, not to
                 // the start of an epoch, so that other members can compare it with their histories.
                 let at = last.min(applied_zxid(state)).min(state.history.last_entry_zxid());
-                put_packet(&mut frame, PacketKind::Snap, at.0, None);
+                put_packet(&mut frame, PacketKind::Snap, at.0, offer);
                 let frame = std::mem::take(&mut frame).into();
                 out.push(Output::Send { link, frame, after: Lsn::ZERO });
                 out.push(Output::SendSnapshot { link });

@@ -1,7 +1,9 @@
 //! A learner that serves clients: it logs and acknowledges each proposal, and applies the proposal
 //! when it is committed.
 
-use super::{LearnerState, StopFollowingReason, is_observer, packet_data, parse_config_activation};
+use super::{
+    JoinStage, LearnerState, StopFollowingReason, is_observer, packet_data, parse_config_activation,
+};
 use crate::core::CommonMemberState;
 use crate::ensemble::to_node_id;
 use crate::history::is_direct_successor;
@@ -133,7 +135,9 @@ impl LearnerState {
         entries: &[Zxid],
         out: &mut Vec<Output>,
     ) {
-        if !self.is_active() || is_observer(state) {
+        let is_logging =
+            self.is_active() || self.stage == JoinStage::Installed && !self.joined_as_observer;
+        if !is_logging || is_observer(state) {
             return;
         }
         let mut frame = Vec::with_capacity(entries.len() * PACKET_SIZE_MIN);

@@ -8,6 +8,7 @@ use super::{
 };
 use crate::core::{CommonMemberState, EPOCH_MAX, NOT_INITIALISED, emit_event, epoch_start_zxid};
 use crate::founding::history_conflict_reason;
+use crate::leader::catch_up::REPORTS_WELCOME;
 use crate::leader::handshake::sender_identity;
 use crate::state::PeerHistoryReport;
 use base::{Lsn, Time, Zxid};
@@ -115,6 +116,8 @@ impl LearnerState {
         }
         if kind != PacketKind::Ping {
             self.update_founding_state(member_state, out);
+            let first_report = self.last_contact + member_state.limits.tick / 2;
+            self.report_at = (packet.data == Some(REPORTS_WELCOME)).then_some(first_report);
         }
         match kind {
             PacketKind::Diff | PacketKind::Trunc if member_state.wants_snapshot => {
@@ -406,7 +409,7 @@ impl LearnerState {
     }
 
     /// The end of the history that UPTODATE shows to be committed.
-    fn committed_zxid(&self, state: &CommonMemberState) -> Zxid {
+    pub(super) fn committed_zxid(&self, state: &CommonMemberState) -> Zxid {
         state.history.last_zxid().max(epoch_start_zxid(self.epoch))
     }
 
@@ -417,7 +420,7 @@ impl LearnerState {
     /// it serves clients. Deviation: ZooKeeper starts serving first, so its clients can see such a
     /// mixed state.
     fn handle_up_to_date(&mut self, state: &mut CommonMemberState, out: &mut Vec<Output>) {
-        self.stage = JoinStage::Active;
+        (self.stage, self.report_at) = (JoinStage::Active, None);
         (state.failed_joins, state.has_served) = (0, true);
         state.elected_vote.epoch = self.epoch;
         // A configuration that the leader has only proposed takes effect when it is committed.

@@ -47,6 +47,11 @@ impl SyncProposalQueue {
         }
     }
 
+    /// The oldest proposal, if it is committed.
+    pub(super) fn first_committed(&self) -> Option<&(Zxid, ItemBytes)> {
+        self.items.front().filter(|_| self.decided > 0)
+    }
+
     /// Removes the oldest proposal, if it is committed.
     pub(super) fn pop_committed(&mut self) -> Option<(Zxid, ItemBytes)> {
         self.decided = self.decided.checked_sub(1)?;

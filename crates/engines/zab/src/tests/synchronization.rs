@@ -169,16 +169,26 @@ fn proposal_may_commit_between_newleader_and_uptodate() {
         (PacketKind::Commit, z(1, 1), None),
         (PacketKind::Proposal, z(1, 2), Some(b"b")),
     ]);
-    assert_eq!(
-        cluster.applied_items(1),
-        [""; 0],
-        "nothing is decided before the leader is established"
-    );
+    assert_eq!(cluster.applied_items(1), ["a"], "only an established leader commits in its epoch");
+    assert_eq!(cluster.view(1), ServingRole::WithoutQuorum);
     cluster.send(3, link, &packet(PacketKind::UpToDate, -1, None));
     assert_eq!(cluster.applied_items(1), ["a"]);
     assert_eq!(cluster.on_disk(1), ["a", "b"]);
     cluster.send(3, link, &packet(PacketKind::Commit, z(1, 2), None));
     assert_eq!(cluster.applied_items(1), ["a", "b"]);
+}
+
+#[test]
+fn commit_of_an_earlier_epoch_is_not_delivered_before_the_leader_is_established() {
+    let (mut cluster, link) = following(&[
+        (PacketKind::Diff, 0, None),
+        (PacketKind::Proposal, z(0, 1), Some(b"a")),
+        (PacketKind::NewLeader, z(1, 0), None),
+        (PacketKind::Commit, z(0, 1), None),
+    ]);
+    assert_eq!(cluster.applied_items(1), [""; 0]);
+    cluster.send(3, link, &packet(PacketKind::UpToDate, -1, None));
+    assert_eq!(cluster.applied_items(1), ["a"]);
 }
 
 /// A snapshot taken during writes includes only some of the entries committed meanwhile. A client
@@ -189,9 +199,9 @@ fn follower_serves_only_after_applying_commits_from_synchronization() {
         (PacketKind::Diff, 0, None),
         (PacketKind::NewLeader, z(1, 0), None),
         (PacketKind::Proposal, z(1, 1), Some(b"a")),
-        (PacketKind::Commit, z(1, 1), None),
     ]);
     cluster.hold_disk(1);
+    cluster.send(3, link, &packet(PacketKind::Commit, z(1, 1), None));
     cluster.send(3, link, &packet(PacketKind::UpToDate, -1, None));
     assert_eq!(
         (cluster.view(1), cluster.applied_items(1)),

@@ -9,7 +9,7 @@ use replication::{EngineMessage, HandshakeGreeting};
 
 /// Checks that the third member catches up with a single snapshot, although the other two keep
 /// writing while it stores that snapshot. `cluster` must have three voters that are not running
-/// yet. They must be configured to keep few entries in memory.
+/// yet. They must be configured to keep few entries and bytes in memory.
 pub fn catches_up_with_one_snapshot<P: ClusterProtocol>(mut cluster: Cluster<P>) {
     write_during_a_transfer(&mut cluster);
     cluster.resume_syncs(3);
@@ -17,15 +17,6 @@ pub fn catches_up_with_one_snapshot<P: ClusterProtocol>(mut cluster: Cluster<P>)
     cluster.advance_time(ms(500));
     cluster.assert_all_applied(&["a"; 40]);
     assert_eq!(cluster.installed_snapshot_count(), 1);
-}
-
-/// Checks that a leader sends the writes that follow a snapshot in steps, and needs no timer for
-/// that. `cluster` is as for [`catches_up_with_one_snapshot`], with frames of a few entries.
-pub fn backlog_is_sent_in_steps<P: ClusterProtocol>(mut cluster: Cluster<P>) {
-    write_during_a_transfer(&mut cluster);
-    let in_flight = cluster.resume_syncs_measuring(3, |cluster| cluster.net.in_flight_count(3));
-    assert!((1..=3).contains(&in_flight), "{in_flight} frames were sent at once");
-    assert_eq!((cluster.applied_items(3).len(), cluster.installed_snapshot_count()), (40, 1));
 }
 
 /// Writes 20 items before the third member starts, and 20 while it receives its snapshot. Its

@@ -186,16 +186,30 @@ fn members_that_start_with_logs_of_different_lengths_adopt_the_longest() {
 }
 
 #[test]
-fn member_fetches_a_long_backlog_in_small_batches() {
+fn member_catches_up_outside_the_ring_with_a_backlog_that_no_member_keeps() {
     let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    cluster.setup.limits.recent_entries = 1;
+    (cluster.setup.limits.recent_entries, cluster.setup.limits.recent_bytes) = (1, 1);
     sim_kit::cluster::scenarios::write_during_a_transfer(&mut cluster);
-    let primary = cluster.wait_for_primary();
-    (0..30).for_each(|_| drop(cluster.propose(primary, &["a"; 100])));
-    let records =
-        cluster.resume_syncs_measuring(3, |cluster| cluster.disks[&3].pending_write_count());
-    // The first batch has 20 entries with one item, and ten with 100 items. All 50 would fit.
-    assert!((30..35).contains(&records), "{records} records were written at once");
+    assert_eq!(cluster.status(1).members, [1, 2].map(base::NodeId));
+    cluster.resume_syncs(3);
     cluster.advance_time(ms(500));
-    assert_eq!(cluster.applied_items(3).len(), 3040);
+    cluster.assert_all_applied(&["a"; 40]);
+    assert_eq!((cluster.installed_snapshot_count(), cluster.status(3).members.len()), (1, 3));
+}
+
+#[test]
+fn member_fetches_a_long_backlog_in_small_batches_if_either_side_has_no_feeds() {
+    for without_feeds in [vec![1, 2], vec![3]] {
+        let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
+        (cluster.setup.limits.recent_entries, cluster.setup.without_feeds) = (1, without_feeds);
+        sim_kit::cluster::scenarios::write_during_a_transfer(&mut cluster);
+        let primary = cluster.wait_for_primary();
+        (0..30).for_each(|_| drop(cluster.propose(primary, &["a"; 100])));
+        let records =
+            cluster.resume_syncs_measuring(3, |cluster| cluster.disks[&3].pending_write_count());
+        // The first batch has 20 entries with one item, and ten with 100 items. All 50 would fit.
+        assert!((30..35).contains(&records), "{records} records were written at once");
+        cluster.advance_time(ms(500));
+        assert_eq!(cluster.applied_items(3).len(), 3040);
+    }
 }

@@ -19,6 +19,8 @@ pub(super) type Cluster = sim_kit::cluster::Cluster<Setup>;
 /// The settings with which all members start.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Setup {
+    /// The members that catch up, and let others catch up, as release 1.0 does.
+    pub(super) without_feeds: Vec<u64>,
     pub(super) initial: Configuration,
     pub(super) limits: ReplicationLimits,
     pub(super) timing: RingTimeouts,
@@ -72,6 +74,7 @@ impl ClusterProtocol for Setup {
             false => Replica::recover(config, state, BTreeMap::new(), rng, now, out),
         };
         let mut replica = replica.expect("a good disk");
+        replica.feeds.is_disabled = self.without_feeds.contains(&node.0);
         replica.set_file_settings(self.files.get(&node.0).iter().map(|s| s.to_string()).collect());
         if let Some((origin, source)) = self.origins.get(&node.0) {
             replica.set_origin(now, &[origin.to_string()], *source, out);

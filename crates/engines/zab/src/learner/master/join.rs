@@ -39,6 +39,7 @@ impl ObserverMaster {
                 self.synchronize_observer(state, link, out);
                 Ok(())
             }
+            LearnerStage::Synced if kind == Some(PacketKind::UpToDate) => Ok(()), // it is alive
             LearnerStage::Synced => {
                 check_new_leader_ack(&packet, self.epoch)?;
                 observer.send_up_to_date(state, link, out);

@@ -102,7 +102,7 @@ impl ObserverMaster {
                 let (link, frame) = (self.leader, frame.clone());
                 out.push(Output::Send { link, frame, after: Lsn::ZERO });
             }
-            Some(_) | None => {} // no observer sends these
+            Some(_) | None => {} // a late progress report, or a packet that no observer sends
         }
         Ok(())
     }
