@@ -46,7 +46,10 @@ impl WatchModes {
 #[derive(Debug)]
 enum PathWatchers {
     One(ConnectionId, WatchModes),
-    Many(BTreeMap<ConnectionId, WatchModes>),
+    /// Boxed, because the size of an entry decides how much the table of paths takes when it
+    /// doubles.
+    #[allow(clippy::box_collection)]
+    Many(Box<BTreeMap<ConnectionId, WatchModes>>),
 }
 
 /// The paths that one connection watches in one manager.
@@ -397,7 +400,7 @@ impl PathWatchers {
         match self {
             PathWatchers::One(c, m) if *c == connection => *m = modes,
             PathWatchers::One(c, m) => {
-                *self = PathWatchers::Many(BTreeMap::from([(*c, *m), (connection, modes)]));
+                *self = PathWatchers::Many(Box::new([(*c, *m), (connection, modes)].into()));
             }
             PathWatchers::Many(map) if modes == WatchModes::default() => {
                 map.remove(&connection);

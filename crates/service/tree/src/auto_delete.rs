@@ -103,7 +103,7 @@ impl AutoDeleteIndexes {
         self.by_session.keys().copied()
     }
 
-    pub(crate) fn containers(&self) -> impl Iterator<Item = u32> + use<'_> {
+    pub(crate) fn containers(&self) -> impl ExactSizeIterator<Item = u32> + use<'_> {
         self.containers.iter().copied()
     }
 

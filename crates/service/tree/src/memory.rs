@@ -31,6 +31,12 @@ impl Tree {
         self.nodes.has_large_blobs()
     }
 
+    /// The number of container znodes.
+    #[must_use]
+    pub fn container_count(&self) -> usize {
+        self.owned.containers().len()
+    }
+
     /// The ephemeral znodes of one session.
     #[must_use]
     pub fn ephemeral_usage(&self, session: SessionId) -> EphemeralUsage {

@@ -24,6 +24,14 @@ pub(super) struct WriteCost {
     pub(super) extra_work: usize,
 }
 
+/// Whether the server itself frees what a write adds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum GrowthLifetime {
+    /// The write adds only ephemeral znodes and containers.
+    Temporary,
+    Lasting,
+}
+
 /// An upper bound for the growth that a write causes, and for the size of its transaction and of
 /// each of its ACLs. In the worst case the body consists of ACL entries, each of which is `auth`.
 #[inline]
@@ -51,6 +59,7 @@ struct RequestCostTotals {
     freed: usize,
     /// An upper bound for the size of the transaction.
     txn_size: usize,
+    lifetime: GrowthLifetime,
 }
 
 impl RequestCostTotals {
@@ -65,7 +74,10 @@ impl WriteCostCheck<'_> {
         let ClientWrite { op, body, .. } = self.write;
         let mut reader = Reader::with_length_max(body, self.config.field_size_max);
         let txn_size = TXN_OVERHEAD + body.len();
-        let mut totals = RequestCostTotals { cost: WriteCost::default(), freed: 0, txn_size };
+        let lifetime =
+            if op == OpCode::SetAcl { GrowthLifetime::Lasting } else { GrowthLifetime::Temporary };
+        let mut totals =
+            RequestCostTotals { cost: WriteCost::default(), freed: 0, txn_size, lifetime };
         let added = if op == OpCode::Multi {
             return self.check_multi(&decode_multi(reader).unwrap_or_default(), totals);
         } else if op == OpCode::SetAcl {
@@ -121,7 +133,9 @@ impl WriteCostCheck<'_> {
         if totals.txn_size > self.admission.limits.transaction_bytes {
             return Err(WriteLimitKind::Transaction);
         }
-        self.admission.exceeded_limit(self.tree, self.write, totals.net_cost()).map_or(Ok(()), Err)
+        self.admission
+            .exceeded_limit(self.tree, self.write, totals.net_cost(), totals.lifetime)
+            .map_or(Ok(()), Err)
     }
 
     fn add_operation_cost(
@@ -132,8 +146,12 @@ impl WriteCostCheck<'_> {
         match request {
             SubRequest::Create(_, request) => return self.add_create_cost(request, totals),
             SubRequest::SetData(SetDataRequest { path, data, .. }) => {
-                totals.cost.growth +=
+                let growth =
                     data_size(*data).saturating_sub(self.existing_data_size(path).unwrap_or(0));
+                totals.cost.growth += growth;
+                if growth > 0 {
+                    totals.lifetime = GrowthLifetime::Lasting;
+                }
                 self.add_recount_work(path, totals);
             }
             SubRequest::Delete(_) | SubRequest::Check(_) => {}
@@ -153,6 +171,9 @@ impl WriteCostCheck<'_> {
         self.add_acl_cost(request.acl, totals)?;
         self.add_recount_work(&request.path, totals);
         totals.txn_size += suffix;
+        if !mode.ephemeral && !mode.container {
+            totals.lifetime = GrowthLifetime::Lasting;
+        }
         totals.cost.ephemeral += if mode.ephemeral { node } else { 0 };
         totals.cost.growth += node + data_size(request.data);
         // Clients make sure that a znode exists by creating it, so they must get `NodeExists` even

@@ -16,7 +16,7 @@ pub use limits::WriteLimits;
 
 use crate::Config;
 use base::SessionId;
-use cost::{WriteCost, WriteCostCheck};
+use cost::{GrowthLifetime, WriteCost, WriteCostCheck};
 use memchr::memmem::Finder;
 use std::collections::{BTreeMap, VecDeque};
 use tree::{EphemeralUsage, NODE_MEMORY, Tree};
@@ -193,6 +193,7 @@ impl WriteAdmission {
         tree: &Tree,
         ClientWrite { session, op, ids, .. }: ClientWrite<'_>,
         cost: WriteCost,
+        lifetime: GrowthLifetime,
     ) -> Option<WriteLimitKind> {
         let (limits, reserved) = (&self.limits, self.reserved);
         // Reservations are estimates. A small write ignores them, so that it is refused only while
@@ -206,7 +207,10 @@ impl WriteAdmission {
         }
         let has_reserve = is_restore || op == OpCode::SetAcl;
         let size_max = if has_reserve { self.tree_ceiling() } else { limits.tree_bytes };
-        if cost.growth > 0 && tree.memory() + pending >= size_max {
+        if cost.growth > 0
+            && tree.memory() + pending >= size_max
+            && !(lifetime == GrowthLifetime::Temporary && self.fits_reserve(tree, session, cost))
+        {
             return Some(WriteLimitKind::Tree);
         }
         if cost.extra_work > SMALL_COST_MAX
@@ -217,8 +221,7 @@ impl WriteAdmission {
         if cost.ephemeral == 0 {
             return None;
         }
-        let own = ephemeral_memory(tree.ephemeral_usage(session))
-            + self.reserved_ephemerals.get(&session).copied().unwrap_or(0);
+        let own = self.session_ephemeral_bytes(tree, session);
         if own + cost.ephemeral > limits.session_ephemeral_bytes {
             return Some(WriteLimitKind::SessionEphemerals);
         }
@@ -227,6 +230,37 @@ impl WriteAdmission {
         let total = ephemeral_memory(usage);
         (total >= limits.ephemeral_bytes && own >= total / sessions.max(1))
             .then_some(WriteLimitKind::Ephemerals)
+    }
+
+    fn session_ephemeral_bytes(&self, tree: &Tree, session: SessionId) -> usize {
+        ephemeral_memory(tree.ephemeral_usage(session))
+            + self.reserved_ephemerals.get(&session).copied().unwrap_or(0)
+    }
+
+    /// Whether a full tree still admits this write, because locks, elections and registrations need
+    /// it: a small ephemeral znode, or a container for such znodes.
+    #[cold]
+    fn fits_reserve(&self, tree: &Tree, session: SessionId, cost: WriteCost) -> bool {
+        if cost.growth > SMALL_COST_MAX {
+            return false;
+        }
+        let reserve = self.tree_ceiling() - self.limits.tree_bytes;
+        let left = self.tree_ceiling().saturating_sub(tree.memory() + self.reserved.growth);
+        // The tree may be above its ceiling, for example after a start with less memory. Each kind
+        // then gets a reserve of its own, in which all its znodes count with the largest small
+        // size.
+        let left_for = |count: usize| {
+            let in_flight = self.reserved.growth / NODE_MEMORY;
+            left.max(reserve.saturating_sub((count + in_flight).saturating_mul(SMALL_COST_MAX)))
+        };
+        if cost.ephemeral == 0 {
+            // An unused container stays forever, so containers must leave room for ephemeral
+            // znodes.
+            return left_for(tree.container_count()) > reserve / 2;
+        }
+        let left = left_for(tree.total_ephemeral_usage().0.count);
+        // A session that takes much of the rest is refused, so that others still find room.
+        self.session_ephemeral_bytes(tree, session) < left / RESERVE_SESSION_DIVISOR
     }
 
     /// The size up to which a full tree still accepts new ACLs, restores, and writes that probably
@@ -280,3 +314,5 @@ const SMALL_BOUND_MAX: usize = 256 << 10;
 /// Costs up to this many bytes are not limited while in flight, because the limit on the number of
 /// requests in flight bounds their sum.
 const SMALL_COST_MAX: usize = 4 << 10;
+/// A session may use the reserve while its ephemeral znodes are less than this part of the rest.
+const RESERVE_SESSION_DIVISOR: usize = 32;

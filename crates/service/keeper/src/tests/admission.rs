@@ -14,6 +14,7 @@ use wire::{Acl, AuthId, ErrorCode, MULTI_END, MultiHeader, OpCode, perms};
 const OK: i32 = 0;
 const QUOTA: i32 = ErrorCode::QuotaExceeded.number();
 const EPHEMERAL: i32 = 1;
+const CONTAINER: i32 = 4;
 
 /// Runs a test on a follower's client, and on a client of an ensemble without a primary.
 fn on_both(change: impl Fn(&mut WriteLimits), test: impl Fn(&mut dyn Cluster, Client)) {
@@ -179,6 +180,45 @@ fn full_tree_refuses_growth_and_nothing_else() {
             assert_eq!(call(cluster, client, OpCode::Create, create("/y", b"", 0)), OK);
         },
     );
+}
+
+#[test]
+fn full_tree_serves_locks_beside_runaway_ephemerals_and_containers() {
+    const LIMIT: usize = 4 << 20;
+    // The second tree is far above its limit, as after a start with less memory.
+    for znodes in [LIMIT / 100_000 + 1, 2 * LIMIT / 100_000] {
+        on_both(
+            |_| {},
+            |cluster, client| {
+                for n in 0..znodes {
+                    let path = format!("/{n}");
+                    assert_eq!(
+                        call(cluster, client, OpCode::Create, create(&path, &[0; 100_000], 0)),
+                        OK
+                    );
+                }
+                let mut limits = WriteLimits::of(&Config::standalone());
+                limits.tree_bytes = LIMIT;
+                (0..3).for_each(|of| cluster[of].keeper.set_write_limits(limits));
+                let (full, other) = (cluster[0].tree.memory(), cluster.session(2));
+                let mut create_as = |client, op, path: &str, size, flags| {
+                    call(cluster, client, op, create(path, &vec![0; size], flags))
+                };
+                assert_eq!(create_as(other, OpCode::CreateContainer, "/lock", 0, CONTAINER), OK);
+                assert_eq!(create_as(other, OpCode::Create, "/lock/large", 5000, EPHEMERAL), QUOTA);
+                assert_eq!(create_as(other, OpCode::Create, "/lock/lasting", 0, 0), QUOTA);
+                for (op, flags) in
+                    [(OpCode::CreateContainer, CONTAINER), (OpCode::Create, EPHEMERAL)]
+                {
+                    let mut results = (0..1000)
+                        .map(|n| create_as(client, op, &format!("/r{flags}-{n}"), 3000, flags));
+                    assert_eq!(results.find(|err| *err != OK), Some(QUOTA));
+                }
+                assert_eq!(create_as(other, OpCode::Create, "/lock/holder", 30, EPHEMERAL), OK);
+                assert!(cluster[0].tree.memory() < full + LIMIT / 16 * 3 / 2);
+            },
+        );
+    }
 }
 
 #[test]

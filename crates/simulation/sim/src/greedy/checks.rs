@@ -18,8 +18,11 @@ use trace::{EnsembleEvent, Event, OperatorNotice};
 pub(crate) struct LimitCheckState {
     /// When a member that admits writes may last have had room in its tree.
     room_at: Time,
-    /// When each write that must grow the tree was sent, by its session and xid.
-    growing: BTreeMap<(i64, i32), Time>,
+    /// The same for the reserve of ephemeral znodes.
+    reserve_at: Time,
+    /// When each write that must grow the tree was sent, by its session and xid, and whether it may
+    /// use the reserve.
+    growing: BTreeMap<(i64, i32), (Time, bool)>,
     /// The sessions of greedy clients that have sent a request.
     greedy_sessions: BTreeSet<i64>,
 }
@@ -31,7 +34,8 @@ impl LimitCheckState {
         let parts = if let Op::Multi(parts) = op { parts } else { std::slice::from_ref(op) };
         let is_new = |op: &Op| matches!(op, Op::Create { mode, .. } if mode.sequential);
         if !parts.is_empty() && parts.iter().all(is_new) {
-            self.growing.insert((session, *xid), now);
+            let is_ephemeral = |op: &Op| matches!(op, Op::Create { mode, .. } if mode.ephemeral);
+            self.growing.insert((session, *xid), (now, parts.iter().all(is_ephemeral)));
         }
     }
 }
@@ -41,6 +45,7 @@ impl LimitCheckState {
 pub(crate) struct CapacityUsage {
     admits: bool,
     tree_bytes: usize,
+    ephemerals: usize,
     zxid: i64,
     is_log_full: bool,
 }
@@ -54,6 +59,7 @@ impl World {
         Some(CapacityUsage {
             admits: machine.leads() || self.options.orders_requests(),
             tree_bytes: state.shared.0.borrow().tree.memory(),
+            ephemerals: state.shared.0.borrow().tree.ephemerals_count(),
             zxid: state.last_zxid(),
             is_log_full: state.member.is_log_full(),
         })
@@ -77,6 +83,13 @@ impl World {
         let was_full = is_unknown || before.tree_bytes.max(after.tree_bytes) >= bytes_max;
         if had_room && (before.admits || after.admits) {
             self.limit_checks.room_at = self.now;
+        }
+        let reserve = bytes_max / 16;
+        let had_reserve = is_unknown
+            || before.tree_bytes.min(after.tree_bytes) < bytes_max + reserve
+            || before.ephemerals.min(after.ephemerals) * RESERVED_ZNODE_BYTES < reserve;
+        if had_reserve && (before.admits || after.admits) {
+            self.limit_checks.reserve_at = self.now;
         }
         if after.is_log_full && !before.is_log_full {
             self.count_limit_reached("log");
@@ -126,9 +139,12 @@ impl World {
                 format!("{zxid:#x} has {size} bytes, readers take {}", greedy.field_size_max);
             return Err(Violation::new("limit.record", what));
         }
-        let sent_at = self.limit_checks.growing.remove(&(session, xid));
-        if txn.kind == (CommitKind::Request { err: 0 }) && sent_at > Some(self.limit_checks.room_at)
-        {
+        let LimitCheckState { growing, room_at, reserve_at, .. } = &mut self.limit_checks;
+        let found_no_room =
+            growing.remove(&(session, xid)).is_some_and(|(sent_at, is_ephemeral)| {
+                sent_at > if is_ephemeral { *reserve_at } else { *room_at }
+            });
+        if txn.kind == (CommitKind::Request { err: 0 }) && found_no_room {
             let what = format!("{zxid:#x} grows a tree that was full before the write was sent");
             return Err(Violation::new("limit.tree", what));
         }
@@ -150,3 +166,6 @@ impl World {
         *self.coverage.limits.entry(limit).or_default() += 1;
     }
 }
+
+/// The largest ephemeral znode that a full tree admits.
+const RESERVED_ZNODE_BYTES: usize = 4 << 10;
