@@ -1,4 +1,4 @@
-//! Settings of the C library's memory allocator. This is a separate crate because it needs unsafe
+//! Calls to the C library's memory allocator. This is a separate crate because it needs unsafe
 //! code.
 //!
 //! # Invariants
@@ -19,5 +19,17 @@ pub fn use_one_arena() {
         unsafe {
             libc::mallopt(libc::M_ARENA_MAX, 1);
         }
+    }
+}
+
+/// Returns the allocator's free pages to the system, so that the size of the process shows what it
+/// really uses. By itself, glibc returns only the end of a heap. This visits all free blocks, and
+/// other threads cannot allocate meanwhile.
+pub fn release_free_memory() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    #[allow(unsafe_code, reason = "no safe binding has this function")]
+    // SAFETY: `malloc_trim` takes no pointers, locks each arena, and touches only free memory.
+    unsafe {
+        libc::malloc_trim(0);
     }
 }

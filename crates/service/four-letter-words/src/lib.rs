@@ -33,7 +33,9 @@ pub use dump::{DumpResponse, DumpedSessions, ExpiryBuckets};
 pub use environment::{EnviResponse, java_arch};
 pub use response::{NOT_SERVING, ServerDataSource, build_response};
 pub use server::{ServerMode, SrvrResponse, StatResponse};
-pub use status::{Alarm, ElectionRecord, MemberStatus, PeerProbeResult, WatchListEntry};
+pub use status::{
+    Alarm, ElectionRecord, MemberStatus, PeerProbeResult, StateTransfer, WatchListEntry,
+};
 pub use top::{RateLimit, TopSortColumn, TopUsageReport, TopUsageRow, escape_unprintable};
 pub use version::{COMPATIBLE_VERSION, full_version};
 pub use watches::{WatchesByPath, WatchesBySession, WatchesSummary};

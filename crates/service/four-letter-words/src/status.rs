@@ -65,6 +65,58 @@ pub struct MemberStatus {
     /// The last test of the link to each other member; `None` in releases that do not test links.
     /// A request starts new tests, and a later request gets their results.
     pub links: Option<Vec<PeerProbeResult>>,
+    /// The members that are catching up from this one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub transfers: Vec<StateTransfer>,
+}
+
+/// A snapshot or a long backlog that a member is sending to another one.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StateTransfer {
+    /// The id of the receiver.
+    pub to: i64,
+    /// The bytes that were sent so far.
+    pub sent_bytes: u64,
+    /// About the rest of the snapshot, and the writes that wait behind it.
+    pub remaining_bytes: u64,
+    /// The rate at which the receiver has taken bytes in the last seconds.
+    pub sent_bytes_per_second: u64,
+    /// The rate at which writes have added to the rest in that time.
+    pub new_bytes_per_second: u64,
+}
+
+impl StateTransfer {
+    /// The time until the receiver has caught up; `None` if it never will at these rates.
+    #[must_use]
+    pub fn remaining_seconds(&self) -> Option<u64> {
+        let gain = self.sent_bytes_per_second.saturating_sub(self.new_bytes_per_second);
+        (gain > 0).then(|| self.remaining_bytes.div_ceil(gain))
+    }
+}
+
+impl fmt::Display for StateTransfer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let [sent, rest, link, writes] = [
+            self.sent_bytes,
+            self.remaining_bytes,
+            self.sent_bytes_per_second,
+            self.new_bytes_per_second,
+        ]
+        .map(|bytes| bytes as f64 / 1e6);
+        write!(f, "Member {} is ", self.to)?;
+        match self.remaining_seconds() {
+            Some(time) => {
+                write!(f, "catching up: {sent:.0} MB sent, {rest:.0} MB and about {time} s")?
+            }
+            None => write!(
+                f,
+                "falling behind, because its link or its disk is slower than the writes: {sent:.0} MB \
+                 sent, {rest:.0} MB"
+            )?,
+        }
+        write!(f, " to go ({link:.1} MB/s, against {writes:.1} MB/s of new writes)")
+    }
 }
 
 /// The result of a test connection to another member.

@@ -272,6 +272,11 @@ pub trait MemberEngine:
         None
     }
 
+    /// The member on a link, if this member may send it a snapshot or entries.
+    fn peer(&self, link: LinkId) -> Option<NodeId> {
+        self.learner(link).map(|(node, _)| node)
+    }
+
     /// The member that should lead if this leader stops; `None` if this member is not the leader,
     /// or the engine cannot transfer leadership.
     fn successor(&self) -> Option<NodeId> {

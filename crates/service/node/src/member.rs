@@ -472,9 +472,7 @@ impl<S: SharedTreeAccess> Machine for Member<S> {
                 );
             }
             Input::Reloaded { tree, recent } => self.handle_reloaded_tree(now, *tree, recent, out),
-            Input::ReloadFailed { reason } => {
-                self.feed_engine_and_exchange(now, broadcast::Input::ResetFailed { reason }, out);
-            }
+            Input::ReloadFailed { reason } => self.handle_failed_reload(now, reason, out),
             Input::Leaving => self.transfer_leadership(now, out),
             Input::LogRead { link, entries } => {
                 self.feed_engine_and_exchange(

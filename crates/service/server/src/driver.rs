@@ -35,7 +35,9 @@ mod publish;
 pub(crate) mod read_request;
 mod restored_zxid;
 mod round_metrics;
-pub(crate) mod tree_source;
+mod transfer_meter;
+mod transfers;
+mod tree_source;
 
 pub(crate) use commit_mode::{JournalCommitMode, SLOW_COMMIT};
 pub(crate) use deadline::MemberTimerDeadline;
@@ -52,7 +54,6 @@ use crate::status::published::PublishedMemberState;
 use crate::status::role_status::RoleChangeTracker;
 use ack_latency::AckLatencySamples;
 use base::{Lsn, Machine, Time, Zxid};
-use broadcast::LinkId;
 use commit_queue::{JournalCommitJob, JournalCommitQueue};
 use config::EnsembleConfig;
 use inbox::{MemberInbox, PendingWork};
@@ -66,7 +67,6 @@ use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 use tree::Tree;
-use tree_source::TreeChunkSource;
 use wire::quorum::Address;
 
 /// The member with its journal and its links. The mutex in [`crate::service`] protects it, so only
@@ -92,8 +92,7 @@ pub(crate) struct MemberDriver {
     outputs: Vec<Output>,
     /// Empty between rounds. Kept only to reuse its allocation.
     link_events: Vec<LinkEvent>,
-    /// The messages of other members that wait for a snapshot.
-    deferred_messages: Vec<LinkEvent>,
+    transfers: transfers::TransferTracker,
     /// The records appended to the journal since the last commit began.
     batch: CommitBatchStats,
     /// The commit in progress, for its metrics.
@@ -186,7 +185,7 @@ impl MemberDriver {
             client_address: None,
             outputs,
             link_events: Vec::new(),
-            deferred_messages: Vec::new(),
+            transfers: transfers::TransferTracker::default(),
             batch: CommitBatchStats::default(),
             running_commit: None,
             log_waiter: None,
@@ -210,6 +209,7 @@ impl MemberDriver {
             has_stopped: false,
         };
         driver.perform_outputs();
+        driver.check_memory(driver.clock.now());
         driver
     }
 
@@ -241,11 +241,13 @@ impl MemberDriver {
         }
         if let Some(input) = snapshot {
             self.is_installing = false;
+            self.memory_guard.record_snapshot(&input);
             self.handle_input(input);
             self.finish_memory_restart();
             self.handle_link_events(Vec::new()); // the messages that have waited for it
         }
         if timer && self.deadline().is_some_and(|deadline| deadline <= started) {
+            self.review_transfers(started);
             self.handle_input(Input::TimerExpired { wall: self.clock.wall() });
             self.record_learner_queues();
             self.publish_ring_metrics();
@@ -288,9 +290,7 @@ impl MemberDriver {
     /// a link determines how new ones are handled. The messages that result from the events and
     /// from the requests are then sent together.
     fn handle_link_events(&mut self, mut facts: Vec<LinkEvent>) {
-        if self.member.is_log_overfull() || !self.deferred_messages.is_empty() {
-            self.defer_messages_if_log_full(&mut facts);
-        }
+        self.defer_messages_if_busy(&mut facts);
         for fact in facts.drain(..) {
             let wall = self.clock.wall();
             let Some(input) = self.peers.event_to_input(fact, wall) else { continue };
@@ -452,9 +452,13 @@ impl MemberDriver {
                     self.peers.dial(link, channel, addresses);
                 }
                 Output::Close { link } => self.peers.close(link),
-                Output::Reload { at } => self.reads_due.push(DiskReadRequest::State { at }),
+                Output::Reload { at } => {
+                    self.discard_tree_if_necessary();
+                    self.reads_due.push(DiskReadRequest::State { at });
+                }
                 Output::ReadLog { link, from } => {
-                    self.reads_due.push(DiskReadRequest::Log { link, from })
+                    let tree_percent = self.spare_memory_per_tree();
+                    self.reads_due.push(DiskReadRequest::Log { link, from, tree_percent })
                 }
                 Output::Fatal { reason } => self.stop_with_failure(reason),
                 Output::Event(event) => self.record_member_event(&event),
@@ -464,14 +468,6 @@ impl MemberDriver {
         if let Some(error) = failure {
             self.disk_failed(&error);
         }
-    }
-
-    fn send_snapshot(&mut self, link: LinkId) {
-        // Throttle the transfer with pauses only if this member is serving. If it is not serving,
-        // the ensemble may be unavailable until the peer has received the snapshot.
-        let rests = self.member.status().is_some_and(|status| status.serving);
-        let source = TreeChunkSource::begin(&self.hub, rests);
-        self.peers.send_chunk_source(link, Box::new(source));
     }
 
     fn update_counters(&self, act: impl FnOnce(&mut metrics::Counters)) {

@@ -1,5 +1,6 @@
 //! What the server needs of its process: clocks, locks, threads, memory and entropy.
 
+mod cgroup;
 pub(crate) mod clock;
 pub(crate) mod environment;
 pub(crate) mod failure;

@@ -379,7 +379,7 @@ where
         rng.fork(),
         &mut outputs,
     )?;
-    let monitor = MemoryPressureMonitor::apply_limits(&mut member, &settings, &published);
+    let monitor = MemoryPressureMonitor::new(&settings, places.len());
     engine::pass_file_settings(&mut member, &settings, clock.now(), &mut outputs);
     let (inbox, signal) = (Arc::new(MemberInbox::default()), FatalErrorSignal::default());
     let journal = DiskJournalWriter::start(

@@ -5,13 +5,14 @@ mod certificates;
 pub(crate) mod check;
 pub(crate) mod configuration;
 pub(crate) mod engine;
+pub(crate) mod pool;
 pub(crate) mod start_error;
 #[cfg_attr(not(feature = "kerberos"), path = "settings/tickets_absent.rs")]
 pub(crate) mod tickets;
 pub(crate) mod udp;
 
 use crate::peers::{self, PeerAuthenticator, PeerSettings};
-use crate::process::memory::MemoryBudget;
+use crate::process::memory::{MemoryBudget, SystemMemoryLimit};
 use config::{
     AcceptedPeerCredentials, Config, DigestAlgorithm, EnsembleConfig, OwnSaslCredentials,
     SnapshotCompression, TlsMode,
@@ -60,7 +61,8 @@ impl Settings {
         if config.features.read_only_mode {
             whitelist = whitelist.with_word(Word::Isro);
         }
-        let memory = MemoryBudget::new(config.limits.memory_budget_bytes);
+        let memory =
+            MemoryBudget::new(config.limits.memory_budget_bytes, SystemMemoryLimit::read());
         Settings { config, keeper, memory, whitelist, version }
     }
 
@@ -185,7 +187,7 @@ impl Settings {
             tls: certificates::load_peer_tls(&self.config)?,
             logins: members.map(|members| peer_authenticator(members, ensemble)).transpose()?,
             udp: udp::options(ensemble)?,
-            queue_bytes: Some(self.peer_queue_bytes()),
+            queue: self.send_queue_limits(),
         })
     }
 

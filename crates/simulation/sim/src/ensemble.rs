@@ -36,6 +36,8 @@ pub struct EnsembleOptions {
     pub partial_read_percent: u64,
     /// The chunk size of a state transfer, in bytes.
     pub transfer_chunk_size: usize,
+    /// Whether state transfers outlast every timeout, until the faults end.
+    pub has_slow_transfers: bool,
     /// Whether only a quorum is healed at the end of a run.
     pub heals_only_quorum: bool,
     /// Nodes that may join later, each with an empty disk. The flag is true for a voter and false
@@ -164,6 +166,7 @@ impl EnsembleOptions {
             partial_read_percent: *rng.pick(&[0, 5, 50]),
             transfer_chunk_size: *rng.pick(&[1, 200, 5000]),
             heals_only_quorum: rng.percent(30),
+            has_slow_transfers: rng.clone().fork().one_in(6),
         };
         (ensemble, Duration::from_nanos(duration))
     }

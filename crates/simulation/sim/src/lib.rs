@@ -57,6 +57,7 @@ mod shared;
 mod simulator;
 mod snapshots;
 mod survivors;
+mod transfers;
 mod view;
 mod votes;
 mod workload;

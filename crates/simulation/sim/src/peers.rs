@@ -1,23 +1,14 @@
-//! A member's work besides serving clients: exchanging messages with its peers, sending state
-//! transfers and reading its own disk.
+//! A member's work besides serving clients: exchanging messages with its peers, and reading its own
+//! disk.
 
 use crate::events::{Event, MemberAction, StepResult, World};
-use crate::server::LiveServerState;
 use base::Zxid;
 use broadcast::LinkId;
-use node::{Input, MemberJournal, Output, SnapshotSender};
+use node::{Input, MemberJournal, Output};
 use sim_kit::checker::Violation;
 use sim_kit::net::{self, LinkEvent, MemberLinkEvent};
 use std::time::Duration;
-use trace::view::MessageDescription;
 use trace::{EnsembleEvent, Event as Happened, SyncMethod};
-
-/// A state transfer in progress on a link, and the outputs for that link that must wait until the
-/// transfer ends.
-pub(crate) struct OutgoingStateTransfer {
-    sender: SnapshotSender,
-    queued_outputs: Vec<Output>,
-}
 
 /// A disk read that the member requested.
 #[derive(Clone, Copy, Debug)]
@@ -40,10 +31,16 @@ impl World {
         let update = self.net.handle_event(self.now, event, &mut self.rng);
         self.schedule_net_events();
         let Some(update) = update else { return Ok(()) };
-        let (member, overlap) = (update.member, self.options.overlap);
+        let member = update.member;
         let Some(state) = &mut self.machines[member].host else { return Ok(()) };
         state.link_events.push_back(update);
-        if state.is_syncing && !overlap {
+        self.handle_pending_link_events(member)
+    }
+
+    /// Delivers the pending link events, unless the member is waiting for its disk.
+    pub(crate) fn handle_pending_link_events(&mut self, member: usize) -> StepResult {
+        let is_syncing = self.machines[member].host.as_ref().is_some_and(|state| state.is_syncing);
+        if is_syncing && !self.options.overlap {
             return Ok(()); // handled in the cycle after the commit
         }
         self.deliver_link_events(member)?;
@@ -98,14 +95,15 @@ impl World {
             Output::Send { link, .. } | Output::Close { link } | Output::SendSnapshot { link }
                 if state.transfers.contains_key(&link) =>
             {
-                state.transfers.entry(link).and_modify(|source| source.queued_outputs.push(output));
+                state
+                    .transfers
+                    .entry(link)
+                    .and_modify(|source| source.backlog.push_back((now, output)));
             }
             Output::Send { link, frame } => self.net.send(now, (member, link), frame, rng),
             Output::Close { link } => self.net.close_end(now, member, link, rng),
             Output::SendSnapshot { link } => {
-                let sender = SnapshotSender::new(&state.shared.0.borrow().tree);
-                let source = OutgoingStateTransfer { sender, queued_outputs: Vec::new() };
-                state.transfers.insert(link, source);
+                self.begin_transfer(member, link);
                 self.schedule_member_action(
                     Duration::from_micros(10),
                     member,
@@ -124,6 +122,9 @@ impl World {
             Output::Unlisten { channel } => self.net.unlisten(member, Some(channel)),
             Output::Reload { at } => {
                 state.reads.push_back(PendingDiskRead::State { at });
+                if self.options.greedy.is_some() && at.0 % 2 == 0 {
+                    self.coverage.discarded_trees += u64::from(state.member.discard_tree());
+                }
                 self.schedule_disk_read(member);
             }
             Output::ReadLog { link, from } => {
@@ -166,40 +167,6 @@ impl World {
     fn schedule_disk_read(&mut self, member: usize) {
         let delay = self.draw_around(Duration::from_millis(3));
         self.schedule_member_action(delay, member, MemberAction::ReadDisk);
-    }
-
-    /// Sends the next chunk of a state transfer.
-    pub(crate) fn send_transfer_chunk(&mut self, member: usize, link: LinkId) -> StepResult {
-        let size =
-            self.options.ensemble.as_ref().map_or(0, |ensemble| ensemble.transfer_chunk_size);
-        let Some(LiveServerState { transfers, shared, .. }) = &mut self.machines[member].host
-        else {
-            return Ok(());
-        };
-        let Some(source) = transfers.get_mut(&link) else { return Ok(()) };
-        let piece = source.sender.next_chunk(&shared.0.borrow().tree, size);
-        let gone = if piece.is_none() { transfers.remove(&link) } else { None };
-        if let Some(bytes) = piece {
-            self.net.send(self.now, (member, link), bytes, &mut self.rng);
-            // These bytes are not framed, so the engine's decoder would misread them.
-            let piece =
-                || MessageDescription::new("Snapshot data", "A part of the sender's whole tree.");
-            self.net.flush_to_trace(self.now, &mut self.run.trace, &|_, _| vec![piece()]);
-            self.schedule_net_events();
-            let delay = self.draw_between(Duration::ZERO, Duration::from_millis(2));
-            self.schedule_member_action(delay, member, MemberAction::SendTransferChunk { link });
-            return Ok(());
-        }
-        let Some(OutgoingStateTransfer { sender, queued_outputs }) = gone else { return Ok(()) };
-        if !sender.is_complete() {
-            self.net.close_end(self.now, member, link, &mut self.rng);
-            self.schedule_net_events();
-            let reason = "the tree has been replaced while it was sent".to_owned();
-            self.feed_member_input(member, Input::LinkDown { link, reason })?;
-            self.schedule_follow_up_events(member);
-            return Ok(());
-        }
-        queued_outputs.into_iter().try_for_each(|output| self.perform_peer_output(member, output))
     }
 
     /// Performs the next disk read that the member requested. The state is reloaded only once all

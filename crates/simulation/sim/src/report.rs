@@ -46,6 +46,7 @@ pub struct Coverage {
     pub datagrams: u64,
     pub ended: u64,
     pub discarded_trees: u64,
+    pub slow_transfer_steps: u64,
     pub linearizable_reads: u64,
     pub read_only_sessions: u64,
     pub void_reads: u64,
@@ -85,7 +86,7 @@ impl sim_kit::CoverageCounters for Coverage {
             snapshot_steps_with_writes purged disk_failures sessions renewals refusals reconnects
             refused_starts elections epochs leaders joined diffs truncs snaps reloads log_reads dials
             datagrams ended linearizable_reads read_only_sessions void_reads upgrades
-            discarded_trees
+            discarded_trees slow_transfer_steps
             settings_changed withdrawals abandoned replaced_disks begun_in_memory
             snapshots_installed ranked_survivors);
     }

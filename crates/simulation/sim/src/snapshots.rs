@@ -29,7 +29,25 @@ impl World {
         self.schedule_member_action(delay, member, MemberAction::SnapshotStep);
     }
 
+    /// Whether the snapshot of a received tree has to take longer. If so, its next step is
+    /// scheduled.
+    fn delay_slow_install(&mut self, member: usize) -> bool {
+        let (time, now) = (self.slow_transfer_time(), self.now);
+        let Some(state) = &mut self.machines[member].host else { return false };
+        let Some(time) = time.filter(|_| state.member.installing_link().is_some()) else {
+            return false;
+        };
+        let is_delayed = now < *state.install_began.get_or_insert(now) + time;
+        if is_delayed {
+            self.schedule_member_action(time / 32, member, MemberAction::SnapshotStep);
+        }
+        is_delayed
+    }
+
     pub(crate) fn snapshot_step(&mut self, member: usize) -> StepResult {
+        if self.delay_slow_install(member) {
+            return Ok(());
+        }
         if self.crash_if_due_at_boundary(member) {
             return Ok(());
         }
@@ -112,6 +130,7 @@ impl World {
             }
             Ok(None) => {
                 self.coverage.snapshots += 1;
+                self.machines[member].host.iter_mut().for_each(|state| state.install_began = None);
                 self.feed_member_input(member, Input::SnapshotTaken { zxid })?;
                 self.purge_old_snapshots(member)
             }

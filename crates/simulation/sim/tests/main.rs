@@ -17,6 +17,7 @@ mod random_operator;
 mod read_only;
 mod recipes;
 mod scenarios;
+mod slow_transfers;
 mod standalone;
 
 use sim::{Coverage, Options};

@@ -35,7 +35,7 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
         auth tree keeper storage"),
     ("server", "platform base jute metrics trace wire sasl kerberos keyring tls broadcast \
         replication paxos totem zab config four-letter-words auth datagrams tree \
-        keeper storage node sockets"),
+        keeper storage node sockets allocator"),
     ("web", "platform base tls sockets"),
     ("quorate-group", "base keyring totem datagrams"),
     ("client-core", "base jute wire sasl"),

@@ -60,17 +60,17 @@ pub(super) const ROWS: &[KeyDefinition] = keys! {
 };
 
 pub(super) const LIMITS: &[KeyDefinition] = keys! {
-    Own "quorate.maxWatchBytes" SIZE, Derived("20 % of the memory budget"), Honoured,
+    Own "quorate.maxWatchBytes" SIZE, Derived("what the tree leaves of the memory pool"), Honoured,
         "Memory for all watches; beyond it the connection with the most is closed";
-    Own "quorate.maxWatchBytesPerSession" SIZE, Derived("half of quorate.maxWatchBytes"), Honoured,
+    Own "quorate.maxWatchBytesPerSession" SIZE, Derived("7/8 of the most that watches can get, or half of a configured quorate.maxWatchBytes"), Honoured,
         "Memory for the watches of one session; further watches are refused";
-    Own "quorate.maxBufferBytes" SIZE, Derived("10 % of the memory budget, at least 8 x jute.maxbuffer"),
+    Own "quorate.maxBufferBytes" SIZE, Derived("half of the free memory pool, at least 8 x jute.maxbuffer"),
         Honoured, "Memory for the buffers of all connections; beyond it large replies wait, and clients that do not read are disconnected";
     Own "quorate.maxUnreadBytes" SIZE, Derived("quorate.maxReplyBytes + 8m, at least 64m"), Honoured,
         "Replies and events that one client has not read; beyond it the connection is closed";
-    Own "quorate.maxReplyBytes" SIZE, Derived("3/4 of quorate.maxBufferBytes, at most 128m"), Honoured,
+    Own "quorate.maxReplyBytes" SIZE, Derived("7.5 % of the memory budget, or 3/4 of a configured quorate.maxBufferBytes; at most 128m"), Honoured,
         "Largest reply to getChildren, getEphemerals or multiRead; values above 1g mean 1g";
-    Own "quorate.maxInFlightBytes" SIZE, Derived("1/4 of quorate.maxBufferBytes, at most 16m"), Honoured,
+    Own "quorate.maxInFlightBytes" SIZE, Derived("2.5 % of the memory budget, or 1/4 of a configured quorate.maxBufferBytes; at most 16m"), Honoured,
         "Size of this server's unanswered writes at which large requests wait; one connection gets a quarter";
     Own "quorate.maxIdentities" int_at_least(1, Count), Is("1024"), Honoured,
         "Identities of one connection, including its address";

@@ -6,8 +6,8 @@ use super::{KeyDefinition, SIZE, keys};
 
 pub(super) const ROWS: &[KeyDefinition] = keys! {
     Own "quorate.memoryBudget" SIZE, Derived("the lowest of the cgroup's, the process's and the machine's limits"),
-        Honoured, "Memory that the server may use; the defaults of other limits are shares of it";
-    Own "quorate.maxTreeBytes" SIZE, Derived("35 % of the memory budget, at most 28g"), Honoured,
+        Honoured, "Memory that the server may use; the defaults of other limits follow from it";
+    Own "quorate.maxTreeBytes" SIZE, Derived("what watches leave of the memory pool, which is 75 % of the budget; at most 28g"), Honoured,
         "Memory of znodes, ACLs and sessions at which writes that grow the tree are refused";
     Own "quorate.maxAclBytes" SIZE, Is("256k"), Honoured,
         "Largest encoded ACL, after auth is replaced by the client's identities";

@@ -356,6 +356,10 @@ impl<E: JournalEngine> MemberEngine for JournalEngineAdapter<E> {
         self.engine.learner(link)
     }
 
+    fn peer(&self, link: LinkId) -> Option<NodeId> {
+        self.engine.peer(link)
+    }
+
     /// The successor is the in-sync voter with the most entries.
     fn successor(&self) -> Option<NodeId> {
         let status = self.engine.engine_status();

@@ -71,6 +71,11 @@ pub(super) trait JournalEngine:
     /// leader's.
     fn learner(&self, link: LinkId) -> Option<(NodeId, Zxid)>;
 
+    /// See [`MemberEngine::peer`](super::MemberEngine::peer).
+    fn peer(&self, link: LinkId) -> Option<NodeId> {
+        self.learner(link).map(|(node, _)| node)
+    }
+
     /// The configuration that the engine uses for quorums.
     fn members_in_force(&self) -> &Configuration;
 

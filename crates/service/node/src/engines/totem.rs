@@ -74,6 +74,10 @@ impl JournalEngine for Replica {
         None
     }
 
+    fn peer(&self, link: LinkId) -> Option<NodeId> {
+        self.peer_on_link(link)
+    }
+
     /// Always true: the service validates a reconfiguration when it is delivered.
     fn may_reconfigure(&self) -> bool {
         true

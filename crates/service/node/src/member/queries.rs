@@ -109,6 +109,12 @@ impl<S: SharedTreeAccess> Member<S> {
         self.engine.learner(link)
     }
 
+    /// The member on a link, if this member may send it a snapshot or entries.
+    #[must_use]
+    pub fn peer_on_link(&self, link: LinkId) -> Option<NodeId> {
+        self.engine.peer(link)
+    }
+
     /// The member that should lead if this leader stops. `None` if this member does not lead, or
     /// its engine cannot transfer leadership.
     #[must_use]

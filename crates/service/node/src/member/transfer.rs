@@ -6,8 +6,8 @@
 //! link, and the old log is no longer valid. After a crash the disk holds either the old state or
 //! the new state.
 //!
-//! A host that has no memory for two trees may discard the old one during the transfer. The member
-//! then applies, serves and sends nothing until the transfer is complete, and stops if it fails.
+//! A host that has no memory for two trees may discard the old one during a transfer or rollback.
+//! The member then applies, serves and sends nothing until that is complete, and stops if it fails.
 
 use super::Member;
 use super::gates::QueuedEngineOutput;
@@ -40,6 +40,8 @@ pub(super) struct IncomingTransferState {
     pub(super) backlog_bytes_max: usize,
     fetching: Option<IncomingTree>,
     installing: Option<PendingSnapshotInstall>,
+    /// Whether the host is reading an earlier tree from disk.
+    pub(super) is_reloading: bool,
     /// Whether the member's tree is an empty placeholder; see [`Member::discard_tree`].
     pub(super) has_discarded: bool,
 }
@@ -82,13 +84,19 @@ impl IncomingTransferState {
             backlog_bytes_max: usize::MAX,
             fetching: None,
             installing: None,
+            is_reloading: false,
             has_discarded: false,
         }
     }
 
     /// Whether a tree is being received, or has been received but is not on disk yet.
     pub(super) fn is_in_progress(&self) -> bool {
-        self.fetching.is_some() || self.installing.is_some()
+        self.fetching.is_some() || self.installing.is_some() || self.has_discarded
+    }
+
+    /// Whether a second tree is being built.
+    fn is_building(&self) -> bool {
+        self.fetching.is_some() || self.is_reloading
     }
 }
 
@@ -97,6 +105,25 @@ impl<S: SharedTreeAccess> Member<S> {
     #[must_use]
     pub fn tree_transfer_link(&self) -> Option<LinkId> {
         self.transfer.fetching.as_ref().map(|tree| tree.link)
+    }
+
+    /// The link whose tree has arrived, and is being written to disk. The member only buffers
+    /// further bytes from it, so a host should stop reading that link.
+    #[must_use]
+    pub fn installing_link(&self) -> Option<LinkId> {
+        self.transfer.installing.as_ref().map(|install| install.link)
+    }
+
+    /// The bytes of the incoming tree that have arrived so far.
+    #[must_use]
+    pub fn received_tree_bytes(&self) -> Option<u64> {
+        self.transfer.fetching.as_ref().map(|tree| tree.receiver.parsed_bytes())
+    }
+
+    /// Whether [`Output::Reload`] has not been answered yet.
+    #[must_use]
+    pub fn is_reloading_tree(&self) -> bool {
+        self.transfer.is_reloading
     }
 
     /// Whether the tree is this member's own and holds only committed transactions, whatever the
@@ -111,11 +138,12 @@ impl<S: SharedTreeAccess> Member<S> {
             && !self.keeper.has_failed()
     }
 
-    /// Frees this member's tree to make room for the one that it is receiving. Returns whether it
-    /// did. If the transfer then fails, the member stops with [`Output::Fatal`], and the host must
-    /// recover it from its files.
+    /// Frees this member's tree to make room for the one that it is receiving or reloading. Returns
+    /// whether it did. If that then fails, the member stops with [`Output::Fatal`], and the host
+    /// must recover it from its files.
     pub fn discard_tree(&mut self) -> bool {
-        let may = self.transfer.fetching.is_some()
+        let may = self.transfer.is_building()
+            && !self.keeper.is_read_only()
             && !self.is_tree_committed
             && !self.transfer.has_discarded;
         if may {
@@ -135,12 +163,12 @@ impl<S: SharedTreeAccess> Member<S> {
     /// Stops the member if the transfer for which it discarded its tree has failed.
     #[cold]
     pub(super) fn stop_if_transfer_failed(&mut self, out: &mut Vec<Output>) -> bool {
-        if self.transfer.fetching.is_none() {
+        if !self.transfer.is_building() {
             self.engine_out.clear();
             let reason = "a state transfer failed after this member had freed its own tree";
             out.push(Output::Fatal { reason: reason.to_owned() });
         }
-        self.transfer.fetching.is_none()
+        !self.transfer.is_building()
     }
 
     /// Sends the tree, after applying everything that may be applied.
@@ -246,7 +274,7 @@ impl<S: SharedTreeAccess> Member<S> {
 
     fn replace_tree(&mut self, mut tree: Tree) {
         self.write_path.adopt_tree(&mut self.keeper, &*self.engine, &mut tree);
-        self.transfer.has_discarded = false;
+        (self.transfer.has_discarded, self.transfer.is_reloading) = (false, false);
         self.shared.write(|ours, _, _| *ours = tree);
     }
 
@@ -328,7 +356,18 @@ impl<S: SharedTreeAccess> Member<S> {
     /// Asks the host to read the state at an earlier position from disk.
     pub(super) fn request_tree_reload(&mut self, at: Zxid, out: &mut Vec<Output>) {
         self.gated.clear();
+        self.transfer.is_reloading = true;
         out.push(Output::Reload { at });
+    }
+
+    pub(super) fn handle_failed_reload(
+        &mut self,
+        now: Time,
+        reason: String,
+        out: &mut Vec<Output>,
+    ) {
+        self.transfer.is_reloading = false;
+        self.feed_engine_and_exchange(now, broadcast::Input::ResetFailed { reason }, out);
     }
 
     pub(super) fn handle_reloaded_tree(

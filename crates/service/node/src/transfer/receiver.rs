@@ -127,6 +127,12 @@ impl SnapshotReceiver {
         SnapshotReceiver { length_max, ..self }
     }
 
+    /// The bytes of the stream that have been parsed.
+    #[must_use]
+    pub fn parsed_bytes(&self) -> u64 {
+        self.position
+    }
+
     /// Consumes the next bytes.
     ///
     /// # Errors

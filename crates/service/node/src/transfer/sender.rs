@@ -41,6 +41,19 @@ impl SnapshotSender {
         self.walk.start
     }
 
+    /// About the size of a stream of this tree, in bytes.
+    #[must_use]
+    pub fn expected_bytes(tree: &Tree) -> u64 {
+        tree.approximate_data_size() + tree.node_count() as u64 * NODE_STREAM_BYTES
+    }
+
+    /// Whether the stream holds no later changes. The tree then keeps the old version of each znode
+    /// that changes before the stream has reached it.
+    #[must_use]
+    pub fn is_exact(&self) -> bool {
+        self.walk.exact_digest().is_some()
+    }
+
     /// The next chunk of the stream. Its size is `target_bytes`, plus up to a MiB more. Returns
     /// `None` at the end of the stream, and also if the tree was replaced. If the tree was
     /// replaced, [`SnapshotSender::is_complete`] is false, and the caller must close the link,
@@ -117,3 +130,5 @@ fn count_as_i32(n: usize) -> i32 {
 
 /// The number of nodes encoded between checks of the chunk size.
 const NODES_PER_STEP: usize = 16;
+/// The size of a node in the stream, apart from its path and data.
+const NODE_STREAM_BYTES: u64 = 76;

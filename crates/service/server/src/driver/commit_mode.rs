@@ -76,7 +76,9 @@ impl MemberDriver {
         if !is_serving && self.clock.now().since(commit.started) > self.run_ahead.time * 2 {
             // A member that can store nothing must fall silent, or it might keep winning elections.
             Duration::MAX
-        } else if self.batch.bytes > self.run_ahead.bytes {
+        } else if self.batch.bytes
+            > if is_serving { self.run_ahead.bytes } else { CATCH_UP_BATCH_BYTES }
+        {
             // This also stops the links and the clients that fill the queue. The member resumes now
             // and then, so that it notices its time limit.
             self.run_ahead.time
@@ -122,3 +124,6 @@ const OVERLAPPED_MIN: u64 = 64;
 /// The equivalent of `OVERLAPPED_MIN` for a token ring. The value is lower because, while the token
 /// holder waits for its disk, all other members wait for the token.
 const OVERLAPPED_MIN_WITH_TOKEN: u64 = 8;
+/// A member that is catching up receives faster than a slow disk can write. With batches of this
+/// size, it still sends its acknowledgements well within the leader's timeouts.
+const CATCH_UP_BATCH_BYTES: usize = 2 << 20;

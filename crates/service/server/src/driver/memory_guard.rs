@@ -1,104 +1,188 @@
-//! Lowers the limits while the process is close to the memory limit of the system.
+//! Keeps the limits of the tree, the watches and the buffers current, as the pool fills and as the
+//! operator changes the system's limit.
 //!
-//! The tree's size is an estimate that leaves out fragmentation. If a client deletes most of its
+//! The pool's sizes are estimates that leave out fragmentation. If a client deletes most of its
 //! small znodes and then creates larger ones, the freed memory is of no use, and the process grows
-//! although the tree does not. The allocator also keeps freed memory, so a large process alone is
-//! no reason to refuse writes. The guard therefore stops the tree only when the process is large
-//! *and grows with the tree*, and lets it continue when znodes have been deleted.
-//!
-//! A fragmented tree takes memory that the budget assigns to others. Watches and buffers therefore
-//! get only what is really left, and a state transfer frees the old tree if both do not fit.
+//! although the tree does not. So nothing may grow while the process itself is close to the
+//! system's limit.
 //!
 //! Only the member that admits a write can refuse it, and its own heap may be compact. As a last
 //! resort, a fragmented member therefore takes a snapshot and restarts itself.
 
 use super::MemberDriver;
-use crate::peers::LinkEvent;
-use crate::process::memory::{ProcessMemoryLimit, percent_of};
+use crate::process::memory::{MemoryBudget, ProcessSize, SystemMemoryLimit, percent_of};
+use crate::process::sync::lock;
 use crate::settings::Settings;
-use crate::state::hub::MemberSharedState;
-use crate::status::published::PublishedMemberState;
+use crate::settings::pool::PoolShares;
+use crate::state::limits::ResourceLimits;
 use base::Time;
-use keeper::WriteLimits;
-use node::{Member, SnapshotStartResult};
+use keeper::ConnectionLimits;
+use node::{Input, SnapshotStartResult};
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Watches the memory of the process.
 #[derive(Debug)]
 pub(crate) struct MemoryPressureMonitor {
-    /// The limits while the guard does not interfere.
-    limits: WriteLimits,
-    process: Option<ProcessMemoryLimit>,
+    /// The server's settings, with the current budget.
+    settings: Settings,
+    system: SystemMemoryLimit,
+    workers: usize,
+    /// The limits that apply now.
+    limits: PoolShares,
     reviewed_at: Time,
-    policy: TreeGrowthLimiter,
+    shortage: ShortageDetector,
+    /// The allocator is not asked for its free pages again before this time.
+    next_release: Time,
+    /// The largest size of the tree before and since the last snapshot ended. A start loads a tree
+    /// from one of those periods.
+    tree_peaks: [usize; 2],
     /// The size of the process at the first review.
     initial_size: Option<usize>,
     /// Whether the member has stopped, and the server restarts when the snapshot has ended.
     is_restart_pending: bool,
-    has_warned_of_log: bool,
 }
 
+/// Decides whether the process is too large to grow.
 #[derive(Debug, Default)]
-struct TreeGrowthLimiter {
-    /// The size of the process from which further growth counts; 0 while the process is small.
-    process_mark: usize,
-    /// The smallest size of the tree since that mark was set.
-    tree_low: usize,
-    /// The size at which the tree was stopped.
-    stopped_at: Option<usize>,
+struct ShortageDetector {
+    /// The resident size at which the shortage began; `None` while there is none.
+    began_at: Option<usize>,
+    /// `ulimit` also counts free pages, so a process can stay large after a shortage. It is short
+    /// again when it grows beyond this size.
+    tolerated: usize,
 }
 
 impl MemoryPressureMonitor {
-    /// Gives a new member the limits that follow from the memory budget.
-    pub(crate) fn apply_limits(
-        member: &mut Member<MemberSharedState>,
-        settings: &Settings,
-        published: &PublishedMemberState,
-    ) -> MemoryPressureMonitor {
-        let limits = settings.write_limits();
-        member.set_write_limits(limits);
-        member.set_log_backlog_max(settings.startup_log_bytes() as u64);
-        member.set_transfer_backlog_max(settings.peer_queue_bytes() / 2);
-        published.tree_limit.store(limits.tree_bytes, Ordering::Relaxed);
+    pub(crate) fn new(settings: &Settings, workers: usize) -> MemoryPressureMonitor {
         MemoryPressureMonitor {
-            limits,
-            process: ProcessMemoryLimit::of_system(),
+            settings: settings.clone(),
+            system: SystemMemoryLimit::read(),
+            workers: workers.max(1),
+            limits: PoolShares::default(),
             reviewed_at: Time::ZERO,
-            policy: TreeGrowthLimiter::default(),
+            shortage: ShortageDetector::default(),
+            next_release: Time::ZERO,
+            tree_peaks: [0; 2],
             initial_size: None,
             is_restart_pending: false,
-            has_warned_of_log: false,
         }
+    }
+
+    /// Records the result of a snapshot.
+    pub(super) fn record_snapshot(&mut self, result: &Input) {
+        if matches!(result, Input::SnapshotTaken { .. }) {
+            self.tree_peaks = [self.tree_peaks[1], 0];
+        }
+    }
+
+    fn set_system_limit(&mut self, system: SystemMemoryLimit) {
+        self.system = system;
+        let budget = MemoryBudget::new(self.settings.config.limits.memory_budget_bytes, system);
+        if std::mem::replace(&mut self.settings.memory, budget) != budget {
+            tracing::info!(bytes = budget.bytes, source = budget.source, "memory budget");
+        }
+    }
+
+    /// The size of the process. A large process first returns its free pages to the system.
+    fn measure_process(&mut self, now: Time) -> ProcessSize {
+        let size = self.system.process_size();
+        if size.charged < percent_of(self.system.bytes, SHORT_PERCENT) || now < self.next_release {
+            return size;
+        }
+        let began = Instant::now();
+        allocator::release_free_memory();
+        self.next_release = now + began.elapsed() * RELEASE_PAUSE_FACTOR;
+        self.system.process_size()
+    }
+
+    /// The limits of each connection. Every worker may build one reply beyond the buffers' limit,
+    /// so the default for a reply halves until they all fit.
+    fn connection_limits(&self, used: PoolShares) -> ConnectionLimits {
+        let mut limits = ResourceLimits::new(&self.settings).connection;
+        let free = percent_of(self.settings.memory.bytes, SHORT_PERCENT)
+            .saturating_sub(used.tree + used.watches);
+        let fitting = (free / self.workers).max(self.settings.keeper.field_size_max * 2);
+        while limits.reply_bytes > fitting && self.settings.config.limits.held.reply_bytes.is_none()
+        {
+            limits.reply_bytes /= 2;
+        }
+        limits
     }
 }
 
 impl MemberDriver {
-    /// Updates the tree's limit, unless that was done a moment ago.
+    /// Updates the limits, unless that was done a moment ago.
     #[inline]
     pub(super) fn check_memory_if_due(&mut self, now: Time) {
         if now.since(self.memory_guard.reviewed_at) >= REVIEW_EVERY {
-            self.memory_guard.reviewed_at = now;
-            self.check_memory();
+            self.check_memory(now);
         }
     }
 
-    /// Takes the messages out of `facts` while the log is overfull, and puts them back afterwards.
-    /// A link reads no further while its messages wait. Other events pass, so that links can close.
-    #[cold]
-    pub(super) fn defer_messages_if_log_full(&mut self, facts: &mut Vec<LinkEvent>) {
-        if !self.member.is_log_overfull() {
-            facts.splice(..0, self.deferred_messages.drain(..));
-            self.memory_guard.has_warned_of_log = false;
-            return;
+    pub(super) fn check_memory(&mut self, now: Time) {
+        let guard = &mut self.memory_guard;
+        guard.reviewed_at = now;
+        lock(&self.published.system_memory)
+            .take()
+            .into_iter()
+            .for_each(|it| guard.set_system_limit(it));
+        let (size, used, max) =
+            (guard.measure_process(now), self.hub.memory_usage(), guard.system.bytes);
+        let initial = *guard.initial_size.get_or_insert(size.charged);
+        guard.shortage.update(max, size);
+        guard.tree_peaks[1] = guard.tree_peaks[1].max(used.tree);
+        let log_bytes =
+            guard.settings.memory.startup_log_bytes(guard.tree_peaks[0].max(guard.tree_peaks[1]));
+        self.member.set_log_backlog_max(log_bytes as u64);
+        self.apply_memory_limits(used);
+        self.discard_tree_if_necessary();
+        if needs_restart(max, size.charged, initial, used) {
+            self.begin_memory_restart(size.charged);
         }
-        if !std::mem::replace(&mut self.memory_guard.has_warned_of_log, true) {
-            tracing::warn!(
-                "a longer log could not be loaded at the next start: this member takes no messages \
-                 from the others until a snapshot is complete"
-            );
+    }
+
+    fn apply_memory_limits(&mut self, used: PoolShares) {
+        let guard = &mut self.memory_guard;
+        let (pool, before) = (guard.settings.memory_pool(), guard.limits);
+        let is_short = guard.shortage.began_at.is_some();
+        let was_short = self.published.is_memory_short.swap(is_short, Ordering::Relaxed);
+        guard.limits = match is_short {
+            true => pool.stopped_limits(used, if was_short { before } else { pool.limits(used) }),
+            false => pool.limits(used),
+        };
+        if guard.limits.tree != before.tree {
+            let mut limits = guard.settings.write_limits();
+            limits.tree_bytes = guard.limits.tree;
+            self.member.set_write_limits(limits);
+            self.published.tree_limit.store(limits.tree_bytes, Ordering::Relaxed);
         }
-        defer_messages(facts, &mut self.deferred_messages, |fact| self.peers.is_obsolete(fact));
+        self.hub.set_client_limits(guard.limits, guard.connection_limits(used));
+    }
+
+    /// Frees this member's tree if the one that replaces it does not fit beside it.
+    pub(super) fn discard_tree_if_necessary(&mut self) {
+        let (guard, own) = (&self.memory_guard, self.hub.tree().memory());
+        let other = match self.member.received_tree_bytes() {
+            Some(bytes) => usize::try_from(bytes).unwrap_or(usize::MAX),
+            None if self.member.is_reloading_tree() => own,
+            None => return,
+        };
+        let is_short = guard.shortage.began_at.is_some()
+            || own.saturating_add(other) > guard.settings.memory.pool_bytes();
+        if is_short && self.member.discard_tree() {
+            allocator::release_free_memory();
+            tracing::info!("no memory for two trees: freed the old one, whose files stay");
+        }
+    }
+
+    /// How much log there is memory for, as a percentage of the tree. The entries are copied twice
+    /// on their way to another member.
+    pub(super) fn spare_memory_per_tree(&self) -> usize {
+        let used = self.hub.memory_usage();
+        let free = percent_of(self.memory_guard.settings.memory.bytes, SHORT_PERCENT)
+            .saturating_sub(used.sum());
+        free / 3 / (used.tree / 100).max(1)
     }
 
     /// Has the server restart if it was waiting for this snapshot to do so.
@@ -129,164 +213,75 @@ impl MemberDriver {
         self.memory_guard.is_restart_pending = true;
         self.stop_member();
     }
+}
 
-    fn check_memory(&mut self) {
-        let MemoryPressureMonitor { limits, process: Some(process), policy, initial_size, .. } =
-            &mut self.memory_guard
-        else {
-            return;
-        };
-        let Some(used) = process.used() else { return };
-        let clients = self
-            .hub
-            .limit_memory_growth(percent_of(process.bytes, CLIENTS_PERCENT).saturating_sub(used));
-        if used >= percent_of(process.bytes, DISCARD_PERCENT) && self.member.discard_tree() {
-            tracing::warn!(used, "no memory for two trees: freed the old one during the transfer");
-        }
-        let (before, tree) = (policy.stopped_at, self.hub.tree().memory());
-        policy.update(process.bytes, used, tree);
-        let usage = MemoryUsage { used, initial: *initial_size.get_or_insert(used), tree, clients };
-        let must_compact = usage.needs_restart(process.bytes);
-        if policy.stopped_at != before {
-            let mut limits = *limits;
-            limits.tree_bytes = limits.tree_bytes.min(policy.stopped_at.unwrap_or(usize::MAX));
-            self.member.set_write_limits(limits);
-            self.published.tree_limit.store(limits.tree_bytes, Ordering::Relaxed);
-        }
-        if must_compact {
-            self.begin_memory_restart(used);
+impl ShortageDetector {
+    /// `max` is the system's limit.
+    fn update(&mut self, max: usize, size: ProcessSize) {
+        if size.charged < percent_of(max, SHORT_PERCENT) {
+            *self = ShortageDetector::default();
+        } else if self.began_at.take_if(|at| size.resident + max / 10 <= *at).is_some() {
+            self.tolerated = size.charged + max / 100;
+        } else if size.charged >= self.tolerated {
+            self.began_at.get_or_insert(size.resident);
         }
     }
 }
 
-/// Moves the messages from `facts` to `deferred`, and drops the earlier ones of closed links. A new
-/// message is always kept: its link may look closed only because `facts` has yet to open it.
-fn defer_messages(
-    facts: &mut Vec<LinkEvent>,
-    deferred: &mut Vec<LinkEvent>,
-    is_obsolete: impl Fn(&LinkEvent) -> bool,
-) {
-    deferred.retain(|fact| !is_obsolete(fact));
-    let is_message =
-        |fact: &mut LinkEvent| matches!(fact, LinkEvent::Received { .. } | LinkEvent::UdpReadable);
-    deferred.extend(facts.extract_if(.., is_message));
-}
-
-/// The memory of the process, and what explains it.
-#[derive(Clone, Copy, Debug)]
-struct MemoryUsage {
-    used: usize,
-    initial: usize,
-    tree: usize,
-    /// Watches and buffers.
-    clients: usize,
-}
-
-impl MemoryUsage {
-    /// Whether the process is about to reach the limit `max`, and a restart would prevent that. It
-    /// would not if the data is simply too large, or if the process was as large at its start.
-    fn needs_restart(self, max: usize) -> bool {
-        self.used
-            >= percent_of(max, COMPACT_PERCENT).max(self.initial + percent_of(max, STEP_PERCENT))
-            && self.used.saturating_sub(self.tree + self.clients) >= percent_of(max, WASTED_PERCENT)
-            && self.tree >= percent_of(max, STEP_PERCENT)
-    }
-}
-
-impl TreeGrowthLimiter {
-    /// `max` is the system's limit, and `used` the memory of the process.
-    fn update(&mut self, max: usize, used: usize, tree: usize) {
-        if used < percent_of(max, LARGE_PERCENT) {
-            *self = TreeGrowthLimiter { tree_low: tree, ..TreeGrowthLimiter::default() };
-            return;
-        }
-        let step = percent_of(max, STEP_PERCENT);
-        self.tree_low = self.tree_low.min(tree);
-        if self.stopped_at.is_some_and(|at| tree + step <= at) {
-            (self.stopped_at, self.tree_low) = (None, tree);
-        }
-        if used >= self.process_mark.max(percent_of(max, LARGE_PERCENT)) + step {
-            let has_tree_grown = tree >= self.tree_low + step / 2;
-            self.stopped_at = self.stopped_at.or(has_tree_grown.then_some(tree));
-            (self.process_mark, self.tree_low) = (used, tree);
-        }
-        if used >= percent_of(max, CRITICAL_PERCENT) {
-            self.stopped_at = Some(tree);
-        }
-    }
+/// Whether a process of this `size` is about to reach the limit `max`, and a restart would prevent
+/// that. It would not if the data is simply too large, or if the process was as large at its start.
+fn needs_restart(max: usize, size: usize, initial: usize, used: PoolShares) -> bool {
+    let step = max / 50;
+    size >= percent_of(max, RESTART_PERCENT).max(initial + step)
+        && size.saturating_sub(used.sum()) >= max / 5
+        && used.tree >= step
 }
 
 /// Reading the memory of the process takes about 20 microseconds.
 const REVIEW_EVERY: Duration = Duration::from_millis(20);
-/// The share of the system's limit from which the guard watches the process grow.
-const LARGE_PERCENT: usize = 70;
-/// The growth of the process that stops the tree, and the deletions that let it continue.
-const STEP_PERCENT: usize = 2;
-/// From this share on, a member that receives a tree frees its own.
-const DISCARD_PERCENT: usize = 80;
-/// The share up to which watches and buffers may make the process grow. Below [`COMPACT_PERCENT`],
-/// it leaves room for the queue to a paused member (10 %), the recent log entries (2.5 %), and the
-/// requests in flight.
-const CLIENTS_PERCENT: usize = 75;
-/// From this share on, the tree does not grow at all.
-const CRITICAL_PERCENT: usize = 90;
-/// From this share on, a fragmented member restarts.
-const COMPACT_PERCENT: usize = 93;
-/// The unexplained memory from which a member counts as fragmented. The program and the recent log
-/// entries take less.
-const WASTED_PERCENT: usize = 35;
+/// The share of the system's limit from which nothing may grow.
+const SHORT_PERCENT: usize = 88;
+/// The share from which a fragmented member restarts.
+const RESTART_PERCENT: usize = 95;
+/// Returning free pages takes at most this part of the time.
+const RELEASE_PAUSE_FACTOR: u32 = 20;
 
 #[cfg(test)]
 mod tests {
-    use super::{LinkEvent, MemoryUsage, TreeGrowthLimiter, defer_messages};
-    use broadcast::LinkId;
+    use super::{PoolShares, ProcessSize, ShortageDetector, needs_restart};
 
-    #[test]
-    fn first_message_of_a_link_that_is_not_open_yet_is_deferred_and_not_dropped() {
-        let received = |link| LinkEvent::Received { link: LinkId(link), bytes: "hello".into() };
-        let (mut facts, mut deferred) = (vec![received(2)], vec![received(1)]);
-        defer_messages(&mut facts, &mut deferred, |_| true);
-        assert!(facts.is_empty());
-        assert!(matches!(deferred[..], [LinkEvent::Received { link: LinkId(2), .. }]));
-    }
-
-    /// The size at which the tree is stopped after each pair of process size and tree size.
-    fn stops<const N: usize>(sizes: [(usize, usize); N]) -> [Option<usize>; N] {
-        let mut policy = TreeGrowthLimiter::default();
-        sizes.map(|(used, tree)| {
-            policy.update(1000, used, tree);
-            policy.stopped_at
+    /// Whether there is a shortage after each pair of charged and resident size.
+    fn shortages<const N: usize>(sizes: [(usize, usize); N]) -> [bool; N] {
+        let mut detector = ShortageDetector::default();
+        sizes.map(|(charged, resident)| {
+            detector.update(1000, ProcessSize { charged, resident });
+            detector.began_at.is_some()
         })
     }
 
     #[test]
-    fn tree_stops_while_it_makes_a_large_process_grow_and_continues_after_deletes() {
-        let sizes =
-            [(690, 100), (725, 135), (725, 125), (725, 110), (730, 300), (750, 320), (600, 320)];
-        assert_eq!(stops(sizes), [None, Some(135), Some(135), None, None, Some(320), None]);
+    fn nothing_grows_while_the_process_is_close_to_its_limit() {
+        let sizes = [879, 880, 900, 885, 870].map(|size| (size, size));
+        assert_eq!(shortages(sizes), [false, true, true, true, false]);
     }
 
     #[test]
-    fn memory_that_the_allocator_keeps_after_a_burst_does_not_stop_the_tree() {
-        assert_eq!(stops([(300, 100), (850, 101), (850, 200), (860, 340)]), [None; 4]);
+    fn free_pages_that_ulimit_counts_can_be_reused_until_the_process_grows_again() {
+        let sizes = [(890, 860), (890, 800), (890, 400), (895, 700), (900, 710)];
+        assert_eq!(shortages(sizes), [true, true, false, false, true]);
     }
 
     #[test]
     fn member_restarts_only_if_that_frees_memory() {
-        let fragmented = MemoryUsage { used: 940, initial: 100, tree: 300, clients: 50 };
-        assert!(fragmented.needs_restart(1000));
-        let others = [
-            MemoryUsage { used: 920, ..fragmented },
-            MemoryUsage { tree: 800, ..fragmented },
-            MemoryUsage { clients: 300, ..fragmented },
-            MemoryUsage { initial: 935, ..fragmented },
-            MemoryUsage { tree: 1, ..fragmented },
-        ];
-        assert_eq!(others.map(|usage| usage.needs_restart(1000)), [false; 5]);
-    }
-
-    #[test]
-    fn nothing_grows_in_a_process_that_is_nearly_at_its_limit() {
-        assert_eq!(stops([(300, 100), (900, 100), (900, 50)]), [None, Some(100), Some(50)]);
+        let used = PoolShares { tree: 300, watches: 50, buffers: 0 };
+        assert!(needs_restart(1000, 960, 100, used));
+        assert!(!needs_restart(1000, 940, 100, used) && !needs_restart(1000, 960, 950, used));
+        for used in [
+            PoolShares { tree: 800, ..used },
+            PoolShares { watches: 500, ..used },
+            PoolShares { tree: 1, ..used },
+        ] {
+            assert!(!needs_restart(1000, 960, 100, used), "{used:?}");
+        }
     }
 }

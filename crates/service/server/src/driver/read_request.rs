@@ -10,7 +10,8 @@ pub(crate) enum DiskReadRequest {
     /// The tree as it was at a zxid ([`node::Output::Reload`]).
     State { at: Zxid },
     /// The log starting at a zxid, for the peer of a link ([`node::Output::ReadLog`]).
-    Log { link: LinkId, from: Zxid },
+    /// There is memory for a log of `tree_percent` of the tree's size.
+    Log { link: LinkId, from: Zxid, tree_percent: usize },
 }
 
 impl DiskReadRequest {

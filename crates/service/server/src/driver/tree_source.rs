@@ -13,14 +13,17 @@ pub(crate) struct TreeChunkSource {
     hub: Arc<TreeAndConnections>,
     sender: SnapshotSender,
     rests: bool,
+    expected_bytes: u64,
 }
 
 impl TreeChunkSource {
     /// Starts streaming the current tree. With `rests`, the stream pauses between chunks to leave
     /// time for clients.
     pub(crate) fn begin(connections: &Arc<TreeAndConnections>, rests: bool) -> TreeChunkSource {
-        let sender = SnapshotSender::new(&connections.tree());
-        TreeChunkSource { hub: Arc::clone(connections), sender, rests }
+        let tree = connections.tree();
+        let (sender, expected_bytes) =
+            (SnapshotSender::new(&tree), SnapshotSender::expected_bytes(&tree));
+        TreeChunkSource { hub: Arc::clone(connections), sender, rests, expected_bytes }
     }
 }
 
@@ -31,6 +34,14 @@ impl ChunkSource for TreeChunkSource {
             return Err("the tree was replaced while it was being sent".to_owned());
         }
         Ok(chunk)
+    }
+
+    fn expected_bytes(&self) -> u64 {
+        self.expected_bytes
+    }
+
+    fn holds_memory(&self) -> bool {
+        self.sender.is_exact()
     }
 
     fn pauses_between_chunks(&self) -> bool {

@@ -1,6 +1,9 @@
-//! Raises an alarm when the tree or the process is close to its memory limit.
+//! Reads the system's memory limit, and raises an alarm when the tree or the process is close to
+//! its limit.
 
+use crate::process::memory::SystemMemoryLimit;
 use crate::process::periodic::PeriodicThread;
+use crate::process::sync::lock;
 use crate::service::SharedServerState;
 use crate::status::alarms::{AlarmKind, CHECK_INTERVAL};
 use std::io;
@@ -11,7 +14,11 @@ use std::sync::atomic::Ordering;
 /// disk nor for the driver.
 pub(crate) fn start_alarm_thread(state: &Arc<SharedServerState>) -> io::Result<PeriodicThread> {
     let state = Arc::clone(state);
-    let check = move || state.published.alarms.set(AlarmKind::Memory, memory_alarm_message(&state));
+    let check = move || {
+        let limit = SystemMemoryLimit::read();
+        *lock(&state.published.system_memory) = Some(limit);
+        state.published.alarms.set(AlarmKind::Memory, memory_alarm_message(&state));
+    };
     PeriodicThread::start("alarms", CHECK_INTERVAL, Box::new(check))
 }
 
@@ -19,7 +26,7 @@ pub(crate) fn start_alarm_thread(state: &Arc<SharedServerState>) -> io::Result<P
 fn memory_alarm_message(server_state: &SharedServerState) -> Option<String> {
     let used = server_state.hub.tree().memory();
     let max = server_state.published.tree_limit.load(Ordering::Relaxed);
-    if max < server_state.settings.write_limits().tree_bytes {
+    if server_state.published.is_memory_short.load(Ordering::Relaxed) {
         return Some(format!(
             "the process is close to its memory limit, so the tree cannot grow beyond {max} bytes: \
              delete znodes, give the servers more memory, or compact it: on one server at a time, \

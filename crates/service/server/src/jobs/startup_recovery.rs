@@ -230,7 +230,10 @@ where
                 Err(error) => Input::ReloadFailed { reason: error.to_string() },
             }
         }
-        DiskReadRequest::Log { link, from } => {
+        DiskReadRequest::Log { link, from, tree_percent } => {
+            // A factor of 0 means no limit.
+            let fitting = tree_percent.max(1) as f64 / 100.0;
+            let factor = if factor == 0.0 { fitting } else { factor.min(fitting) };
             let entries = node::read_log(&disk, &dirs, options, from, factor, recent);
             Input::LogRead { link, entries }
         }

@@ -6,11 +6,11 @@
 //! Invariant: while anything is queued, only the task writes. Otherwise bytes could be reordered.
 //!
 //! A link's lock cannot be part of a deadlock. A thread holds no other lock when it takes a link's
-//! lock. The only lock that it takes while holding a link's lock is that of the link's cipher.
+//! lock. While it holds a link's lock, it takes only those of the link's cipher and spools.
 
 use super::chunk_source::ChunkSource;
 use super::queue_stats::{QueueStats, QueueStatsRecorder};
-use super::send_queue::{LinkSendQueue, NextWrite, write_until_blocked};
+use super::send_queue::{BulkProgress, LinkSendQueue, SendQueueLimits, write_until_blocked};
 use super::socket::LinkSocket;
 use crate::process::sync::lock;
 use broadcast::{LinkId, PortId};
@@ -60,15 +60,16 @@ impl fmt::Debug for PeerLink {
 }
 
 impl PeerLink {
-    pub(super) fn new(id: LinkId, port_id: PortId, socket: LinkSocket) -> PeerLink {
-        let (state, unhandled_bytes, is_paced) = Default::default();
+    pub(super) fn new(
+        id: LinkId,
+        port_id: PortId,
+        socket: LinkSocket,
+        limits: SendQueueLimits,
+    ) -> PeerLink {
+        let outgoing = LinkSendQueue::new(limits);
+        let state = Mutex::new(LinkSendState { outgoing, ..LinkSendState::default() });
+        let (unhandled_bytes, is_paced) = Default::default();
         PeerLink { id, channel: port_id, socket, state, unhandled_bytes, is_paced }
-    }
-
-    /// Limits the send queue to a share of the memory budget.
-    pub(super) fn with_queue_budget(self, bytes: Option<usize>) -> PeerLink {
-        lock(&self.state).outgoing.budget = bytes;
-        self
     }
 
     pub(super) fn socket(&self) -> &LinkSocket {
@@ -117,8 +118,7 @@ impl PeerLink {
         if is_marked {
             send_queue.push_timing_mark(Instant::now());
         }
-        if let Err(size) = pushed {
-            let reason = format!("{size} bytes are waiting to be sent: the peer is too slow");
+        if let Err(reason) = pushed {
             return self.fail_locked(&mut state, reason);
         }
         wake_link_task(&mut state);
@@ -165,9 +165,16 @@ impl PeerLink {
     pub(super) fn send_chunk_source(&self, source: Box<dyn ChunkSource>) {
         let mut state = lock(&self.state);
         if state.failure.is_none() {
-            state.outgoing.push_source(source);
-            wake_link_task(&mut state);
+            match state.outgoing.push_source(source) {
+                Ok(()) => wake_link_task(&mut state),
+                Err(reason) => self.fail_locked(&mut state, reason),
+            }
         }
+    }
+
+    /// `None` unless a snapshot or a long backlog is being sent.
+    pub(super) fn bulk_progress(&self) -> Option<BulkProgress> {
+        lock(&self.state).outgoing.bulk_progress()
     }
 
     /// Records that nothing more can be written. The task reports the failure after it has read the
@@ -198,20 +205,14 @@ impl PeerLink {
         LinkCloseStatus { is_closing: state.is_closing, failure: state.failure.clone() }
     }
 
-    /// What the task has to write next.
-    pub(super) fn next_write(&self) -> NextWrite {
-        lock(&self.state).outgoing.next_write()
+    /// What the task has to write next; nothing if the queue is empty.
+    pub(super) fn poll_next_write(&self, waker: &Waker) -> Poll<Result<Vec<Bytes>, String>> {
+        lock(&self.state).outgoing.poll_next_write(waker)
     }
 
     /// Records that the task has written `size` bytes.
     pub(super) fn record_written(&self, size: usize) {
         lock(&self.state).outgoing.consume(size);
-    }
-
-    /// Puts a source back into the queue, with the chunk that it has just produced. `None` means
-    /// that the source is exhausted.
-    pub(super) fn requeue_source(&self, source: Box<dyn ChunkSource>, chunk: Option<Bytes>) {
-        lock(&self.state).outgoing.requeue_source(source, chunk);
     }
 
     /// Records that `size` bytes were passed to the member.

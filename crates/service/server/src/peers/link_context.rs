@@ -5,6 +5,7 @@ use super::link::PeerLink;
 use super::link_setup::PeerTlsConfig;
 use super::login::PeerAuthenticator;
 use super::resolver::Resolver;
+use super::send_queue::SendQueueLimits;
 use super::udp::UdpTransport;
 use crate::process::log_limiter::LogLimiter;
 use crate::process::sync::lock;
@@ -41,8 +42,7 @@ pub(crate) struct PeerSettings {
     /// The options of the datagram port, except its address; `None` if the engine sends no
     /// datagrams.
     pub(crate) udp: Option<datagrams::Options>,
-    /// The share of the memory budget for the send queue of a link, if there is a budget.
-    pub(crate) queue_bytes: Option<usize>,
+    pub(crate) queue: SendQueueLimits,
 }
 
 /// A link event, or the result of a disk read. The inbox keeps them in order.

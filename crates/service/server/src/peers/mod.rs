@@ -12,6 +12,7 @@
 //! further events for that link. Once it has closed a port, it receives no new links from that
 //! port. Datagram links ([`udp`]) have weaker guarantees.
 
+mod bulk;
 mod chunk_source;
 mod dial;
 mod link;
@@ -26,6 +27,8 @@ mod reachability;
 mod resolver;
 mod send_queue;
 mod socket;
+mod spool;
+mod spool_files;
 mod task;
 #[cfg(test)]
 mod tests;
@@ -38,6 +41,7 @@ pub(crate) use login::PeerAuthenticator;
 pub(crate) use probe::{ProbeResponse, ProbeResult};
 pub(crate) use queue_stats::QueueStats;
 pub(crate) use reachability::{ReachabilityProber, probe_members_once};
+pub(crate) use send_queue::{BulkProgress, SendQueueLimits};
 
 use base::{NodeId, WallTime};
 use broadcast::{Addresses, LinkId, PortId};
@@ -92,6 +96,7 @@ struct OpenLink {
     learner: Option<NodeId>,
     /// Whether the link was accepted and has delivered nothing yet.
     may_be_probe: bool,
+    silence: bulk::SilenceTracker,
 }
 
 /// The port of a channel.
@@ -318,6 +323,7 @@ impl PeerLinks {
             LinkEvent::Received { link, bytes } => {
                 let open = self.open.get_mut(&link)?;
                 open.link.record_handled(bytes.len());
+                open.silence.has_received = true;
                 if std::mem::take(&mut open.may_be_probe) && bytes == probe::PROBE_REQUEST[..] {
                     return Some(self.respond_to_probe(link));
                 }
@@ -369,7 +375,8 @@ impl PeerLinks {
             return None;
         }
         let may_be_probe = listening.is_some();
-        self.open.insert(id, OpenLink { link, frames: Vec::new(), learner: None, may_be_probe });
+        let (frames, silence) = Default::default();
+        self.open.insert(id, OpenLink { link, frames, learner: None, may_be_probe, silence });
         Some(Input::LinkUp { link: id, channel: port_id })
     }
 

@@ -2,25 +2,46 @@
 //!
 //! Invariant: bytes are written in the order in which they were queued. Only the link's task takes
 //! from the queue, so the member's driver may write to the socket directly if it finds the queue
-//! empty.
+//! empty. Frames beyond the limit on memory wait on disk; see [`super::spool`].
 
 use super::chunk_source::ChunkSource;
+use super::spool::{FRAME_MEMORY, Spool};
+use super::spool_files::SpoolFiles;
 use bytes::{Buf, Bytes};
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
+use std::path::PathBuf;
+use std::task::{Poll, Waker, ready};
 use std::time::{Duration, Instant};
 
-/// The send queue of one link, with a size limit for slow peers.
+/// Where a send queue keeps its bytes.
+#[derive(Clone, Debug)]
+pub(crate) struct SendQueueLimits {
+    /// The memory from which further frames go to disk, in bytes.
+    pub(crate) memory_bytes: usize,
+    /// The directory of the temporary files.
+    pub(crate) directory: PathBuf,
+}
+
+impl Default for SendQueueLimits {
+    fn default() -> SendQueueLimits {
+        SendQueueLimits { memory_bytes: 64 << 20, directory: std::env::temp_dir() }
+    }
+}
+
+/// The send queue of one link.
 #[derive(Default)]
 pub(super) struct LinkSendQueue {
     pieces: VecDeque<SendQueueItem>,
-    /// Bytes in `pieces`.
+    /// The bytes of the items `Bytes`.
     size: usize,
-    /// Whether a large batch or a source was added since the queue was last empty. If so, a higher
-    /// size limit applies.
+    limits: SendQueueLimits,
+    /// The expected size of the last snapshot; 0 if there was none.
+    snapshot_bytes: u64,
+    /// Whether a snapshot, a large batch or a backlog was added since the queue was last empty.
     has_bulk: bool,
-    /// Lowers the size limit on a server with little memory.
-    pub(super) budget: Option<usize>,
+    /// The bytes that were written from the queue.
+    written: u64,
     /// For each `Mark` that has reached the front of the queue, how long the frames before it
     /// waited.
     waits: Vec<Duration>,
@@ -28,57 +49,89 @@ pub(super) struct LinkSendQueue {
 
 enum SendQueueItem {
     Bytes(Bytes),
-    /// `None` while the task is using the source to produce a chunk.
-    Source(Option<Box<dyn ChunkSource>>),
+    Snapshot(Spool),
+    /// While this is the last item, it takes all new frames.
+    Backlog(Spool),
     /// A timestamp, used to measure how long it takes to write everything queued before this mark.
     /// A mark is never first in the queue.
     Mark(Instant),
 }
 
-/// What the task has to write next.
-pub(super) enum NextWrite {
-    Nothing,
-    /// Write these bytes. They stay in the queue until the task reports them as written with
-    /// [`LinkSendQueue::consume`].
-    Bytes(Vec<Bytes>),
-    /// Write the next chunk of this source. The task puts the source back with
-    /// [`LinkSendQueue::requeue_source`].
-    Source(Box<dyn ChunkSource>),
+/// The progress of a queue that holds a snapshot, or a long backlog.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct BulkProgress {
+    /// The bytes that were written from the queue since the link was opened.
+    pub(crate) written: u64,
+    /// About the bytes that wait.
+    pub(crate) remaining: u64,
 }
 
 impl LinkSendQueue {
+    pub(super) fn new(limits: SendQueueLimits) -> LinkSendQueue {
+        LinkSendQueue { limits, ..LinkSendQueue::default() }
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.pieces.is_empty()
     }
 
-    /// The number of queued frames.
+    /// The number of queued frames in memory.
     pub(super) fn len(&self) -> usize {
         self.pieces.len()
     }
 
-    /// Appends frames.
+    /// `None` unless the queue holds a snapshot, or a long backlog.
+    pub(super) fn bulk_progress(&self) -> Option<BulkProgress> {
+        let spooled = |item: &SendQueueItem| match item {
+            SendQueueItem::Snapshot(spool) | SendQueueItem::Backlog(spool) => {
+                spool.remaining_bytes()
+            }
+            SendQueueItem::Bytes(_) | SendQueueItem::Mark(_) => 0,
+        };
+        let remaining = || self.size as u64 + self.pieces.iter().map(spooled).sum::<u64>();
+        self.has_bulk.then(|| BulkProgress { written: self.written, remaining: remaining() })
+    }
+
+    /// Appends frames. One batch may exceed the limit on memory, because it is in memory anyway.
     ///
     /// # Errors
-    /// If the queue exceeds its limit. The error is its size in bytes.
-    pub(super) fn push(&mut self, frames: impl Iterator<Item = Bytes>) -> Result<(), usize> {
+    /// If there is no room for the frames on disk either.
+    pub(super) fn push(&mut self, frames: impl Iterator<Item = Bytes>) -> Result<(), String> {
+        let is_spooling = matches!(self.pieces.back(), Some(SendQueueItem::Backlog(_)));
+        if !is_spooling && self.size + self.pieces.len() * FRAME_MEMORY > self.limits.memory_bytes {
+            self.pieces.push_back(SendQueueItem::Backlog(Spool::start(self.new_files(), None)?));
+        }
+        if let Some(SendQueueItem::Backlog(spool)) = self.pieces.back() {
+            self.has_bulk = true;
+            return spool.push(frames, self.limits.memory_bytes.max(UNFILED_BYTES_MIN));
+        }
         let before = self.size;
         for frame in frames {
             self.size += frame.len();
             self.pieces.push_back(SendQueueItem::Bytes(frame));
         }
         self.has_bulk |= self.size - before >= BULK_SIZE_MIN;
-        let budget = self.budget.unwrap_or(usize::MAX);
-        let max = if self.has_bulk {
-            BEHIND_BULK_SIZE_MAX.min(budget.saturating_mul(2))
-        } else {
-            SIZE_MAX.min(budget)
-        };
-        if self.size > max { Err(self.size) } else { Ok(()) }
+        Ok(())
     }
 
-    /// Measures how long it takes to write everything that is queued now.
+    /// Adds a snapshot at the end.
+    ///
+    /// # Errors
+    /// If no thread can be started.
+    pub(super) fn push_source(&mut self, source: Box<dyn ChunkSource>) -> Result<(), String> {
+        (self.has_bulk, self.snapshot_bytes) = (true, source.expected_bytes());
+        let spool = Spool::start(self.new_files(), Some(source))?;
+        self.pieces.push_back(SendQueueItem::Snapshot(spool));
+        Ok(())
+    }
+
+    fn new_files(&self) -> SpoolFiles {
+        SpoolFiles::new(self.limits.directory.clone(), self.snapshot_bytes)
+    }
+
+    /// Measures how long it takes to write everything that is queued now, if that is in memory.
     pub(super) fn push_timing_mark(&mut self, now: Instant) {
-        if !self.pieces.is_empty() {
+        if !matches!(self.pieces.back(), None | Some(SendQueueItem::Backlog(_))) {
             self.pieces.push_back(SendQueueItem::Mark(now));
         }
     }
@@ -96,36 +149,38 @@ impl LinkSendQueue {
         Some(first)
     }
 
-    /// Adds a source at the end.
-    pub(super) fn push_source(&mut self, source: Box<dyn ChunkSource>) {
-        self.has_bulk = true;
-        self.pieces.push_back(SendQueueItem::Source(Some(source)));
-    }
-
     /// Empties the queue.
     pub(super) fn clear(&mut self) {
-        *self = LinkSendQueue { waits: self.take_wait_times(), ..LinkSendQueue::default() };
+        (self.pieces, self.size, self.has_bulk) = (VecDeque::new(), 0, false);
     }
 
-    pub(super) fn next_write(&mut self) -> NextWrite {
-        match self.pieces.front_mut() {
-            None => return NextWrite::Nothing,
-            Some(SendQueueItem::Source(source)) => {
-                return source.take().map_or(NextWrite::Nothing, NextWrite::Source);
+    /// The bytes to write next; none if the queue is empty. They stay in the queue until the task
+    /// reports them as written with [`LinkSendQueue::consume`].
+    pub(super) fn poll_next_write(&mut self, waker: &Waker) -> Poll<Result<Vec<Bytes>, String>> {
+        while let Some(SendQueueItem::Snapshot(spool) | SendQueueItem::Backlog(spool)) =
+            self.pieces.front()
+        {
+            let frames = ready!(spool.poll_take(waker))?;
+            if frames.is_empty() {
+                self.pop_front();
             }
-            Some(SendQueueItem::Bytes(_) | SendQueueItem::Mark(_)) => {}
+            for frame in frames.into_iter().rev() {
+                self.size += frame.len();
+                self.pieces.push_front(SendQueueItem::Bytes(frame));
+            }
         }
         let items = self.pieces.iter().filter(|item| !matches!(item, SendQueueItem::Mark(_)));
         let bytes = items.map_while(|item| match item {
             SendQueueItem::Bytes(bytes) => Some(bytes.clone()),
-            SendQueueItem::Source(_) | SendQueueItem::Mark(_) => None,
+            SendQueueItem::Snapshot(_) | SendQueueItem::Backlog(_) | SendQueueItem::Mark(_) => None,
         });
-        NextWrite::Bytes(bytes.take(SLICES_MAX).collect())
+        Poll::Ready(Ok(bytes.take(SLICES_MAX).collect()))
     }
 
     /// Removes `size` written bytes from the front.
     pub(super) fn consume(&mut self, mut size: usize) {
         self.size = self.size.saturating_sub(size);
+        self.written += size as u64;
         while size > 0 {
             let Some(SendQueueItem::Bytes(front)) = self.pieces.front_mut() else { break };
             if size < front.len() {
@@ -133,35 +188,16 @@ impl LinkSendQueue {
                 break;
             }
             size -= front.len();
-            self.pieces.pop_front();
-            self.pop_timing_marks();
+            self.pop_front();
         }
-        self.reset_if_empty();
     }
 
-    /// Puts the source back, with the chunk that it produced. No chunk means that the source is
-    /// exhausted.
-    pub(super) fn requeue_source(&mut self, source: Box<dyn ChunkSource>, chunk: Option<Bytes>) {
-        // If the link has failed meanwhile, the queue is empty.
-        let Some(SendQueueItem::Source(place)) = self.pieces.front_mut() else { return };
-        let Some(chunk) = chunk else {
-            self.pieces.pop_front();
-            self.pop_timing_marks();
-            return self.reset_if_empty();
-        };
-        *place = Some(source);
-        self.size += chunk.len();
-        self.pieces.push_front(SendQueueItem::Bytes(chunk));
-    }
-
-    fn pop_timing_marks(&mut self) {
+    fn pop_front(&mut self) {
+        self.pieces.pop_front();
         while let Some(SendQueueItem::Mark(since)) = self.pieces.front() {
             self.waits.push(since.elapsed());
             self.pieces.pop_front();
         }
-    }
-
-    fn reset_if_empty(&mut self) {
         if self.pieces.is_empty() {
             self.clear();
         }
@@ -201,133 +237,11 @@ pub(super) fn write_until_blocked(
 
 /// The maximum number of frames per write.
 const SLICES_MAX: usize = 64;
-/// The maximum number of bytes queued for another member. A fast network carries this much in half
-/// a second. If a member lags further, its link is closed, because resynchronizing that member is
-/// better than queuing more.
-const SIZE_MAX: usize = 64 << 20;
 /// A batch of at least this many bytes is assumed to belong to the synchronization of a member.
-/// Such a batch takes longer to drain.
 const BULK_SIZE_MIN: usize = 4 << 20;
-/// The queue limit in bytes during a synchronization. It is higher than the normal limit because
-/// new proposals queue up while a snapshot is being sent, and closing the link would restart the
-/// transfer.
-const BEHIND_BULK_SIZE_MAX: usize = 1 << 30;
+/// This many bytes of a backlog may always wait for the disk: the largest default for writes in
+/// flight.
+const UNFILED_BYTES_MIN: usize = 16 << 20;
 
 #[cfg(test)]
-mod tests {
-    use super::{BULK_SIZE_MIN, LinkSendQueue, NextWrite, SIZE_MAX, write_until_blocked};
-    use crate::peers::chunk_source::ChunkSource;
-    use bytes::Bytes;
-    use std::io;
-    use std::time::Instant;
-
-    struct CountdownSource(u8);
-
-    impl ChunkSource for CountdownSource {
-        fn next_chunk(&mut self, _size_max: usize) -> Result<Option<Bytes>, String> {
-            self.0 -= 1;
-            Ok((self.0 > 0).then(|| Bytes::copy_from_slice(&[self.0])))
-        }
-
-        fn pauses_between_chunks(&self) -> bool {
-            false
-        }
-    }
-
-    fn frames(texts: &[&'static str]) -> Vec<Bytes> {
-        texts.iter().map(|text| Bytes::from_static(text.as_bytes())).collect()
-    }
-
-    /// Drains the queue, `step` bytes at a time.
-    fn take_all(queue: &mut LinkSendQueue, step: usize) -> String {
-        let mut all = Vec::new();
-        loop {
-            match queue.next_write() {
-                NextWrite::Nothing => return String::from_utf8(all).unwrap(),
-                NextWrite::Bytes(bytes) => {
-                    let joined = bytes.concat();
-                    let size = step.min(joined.len());
-                    all.extend_from_slice(&joined[..size]);
-                    queue.consume(size);
-                }
-                NextWrite::Source(mut source) => {
-                    let chunk = source.next_chunk(1).unwrap();
-                    queue.requeue_source(source, chunk);
-                }
-            }
-        }
-    }
-
-    #[test]
-    fn order_is_preserved_for_any_write_size() {
-        for step in [1, 2, 3, 100] {
-            let mut queue = LinkSendQueue::default();
-            queue.push(frames(&["ab", "c"]).into_iter()).unwrap();
-            queue.push_source(Box::new(CountdownSource(b'4' - b'0')));
-            queue.push(frames(&["def"]).into_iter()).unwrap();
-            assert_eq!(take_all(&mut queue, step), "abc\u{3}\u{2}\u{1}def");
-            assert!(queue.is_empty() && queue.size == 0);
-        }
-    }
-
-    #[test]
-    fn a_mark_is_reached_when_all_before_it_is_written_and_writes_nothing() {
-        let mut queue = LinkSendQueue::default();
-        queue.push_timing_mark(Instant::now()); // the queue is empty
-        assert!(queue.is_empty());
-        queue.push(frames(&["ab"]).into_iter()).unwrap();
-        queue.push_timing_mark(Instant::now());
-        queue.push_source(Box::new(CountdownSource(2)));
-        queue.push_timing_mark(Instant::now());
-        queue.push(frames(&["c", "d"]).into_iter()).unwrap();
-        queue.consume(1);
-        assert_eq!(queue.take_wait_times().len(), 0);
-        queue.consume(1);
-        assert_eq!(queue.take_wait_times().len(), 1);
-        assert_eq!(take_all(&mut queue, 1), "\u{1}cd");
-        assert_eq!(queue.take_wait_times().len(), 1);
-        for text in ["e", "f"] {
-            queue.push(frames(&[text]).into_iter()).unwrap();
-            queue.push_timing_mark(Instant::now());
-        }
-        assert_eq!(take_all(&mut queue, 2), "ef");
-        assert_eq!(queue.take_wait_times().len(), 2);
-    }
-
-    #[test]
-    fn limit_is_raised_until_a_bulk_transfer_has_drained() {
-        let mut queue = LinkSendQueue::default();
-        let small = Bytes::from(vec![0; BULK_SIZE_MIN / 2]);
-        let fill = |queue: &mut LinkSendQueue, size: usize| {
-            let count = size / small.len();
-            (0..count).try_for_each(|_| queue.push(std::iter::once(small.clone())))
-        };
-        assert_eq!(fill(&mut queue, SIZE_MAX), Ok(()));
-        assert_eq!(fill(&mut queue, BULK_SIZE_MIN), Err(SIZE_MAX + small.len()));
-        let bulk = vec![small.clone(); 2];
-        assert_eq!(queue.push(bulk.into_iter()), Ok(()));
-        assert_eq!(fill(&mut queue, SIZE_MAX), Ok(()));
-        queue.consume(queue.size);
-        assert!(queue.is_empty());
-        assert!(fill(&mut queue, SIZE_MAX + BULK_SIZE_MIN).is_err());
-    }
-
-    #[test]
-    fn partial_write_resumes_until_the_socket_is_full() {
-        for (cut, room) in [(1, 100), (3, 100), (100, 100), (2, 4), (3, 0)] {
-            let mut taken = Vec::new();
-            let written = write_until_blocked(&frames(&["ab", "cde", "f"]), |slices| {
-                if taken.len() >= room {
-                    return Err(io::ErrorKind::WouldBlock.into());
-                }
-                let all: Vec<u8> = slices.iter().flat_map(|slice| slice.to_vec()).collect();
-                let size = cut.min(all.len());
-                taken.extend_from_slice(&all[..size]);
-                Ok(size)
-            });
-            assert_eq!(written.unwrap(), taken.len());
-            assert_eq!(taken, b"abcdef"[..taken.len()]);
-            assert!(taken.len() == 6 || taken.len() == room, "{cut} {room}");
-        }
-    }
-}
+mod tests;

@@ -8,11 +8,10 @@
 //! Guarantee: however a link ends, the member is notified exactly once, and only after it has been
 //! given all bytes that arrived earlier.
 
-use super::chunk_source::ChunkSource;
 use super::link::{LinkCloseStatus, PeerLink};
 use super::link_context::{LinkContext, LinkEvent, WorkerRuntime};
 use super::login::LoginStream;
-use super::send_queue::{NextWrite, write_until_blocked};
+use super::send_queue::write_until_blocked;
 use super::socket::LinkSocketParts;
 use crate::process::fairness::yield_to_sockets;
 use crate::worker::WorkerSharedState;
@@ -31,7 +30,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::net::tcp::OwnedReadHalf;
-use tokio::time::{Instant, Sleep, sleep, timeout};
+use tokio::time::timeout;
 
 thread_local! {
     static SCRATCH: RefCell<Vec<u8>> = RefCell::new(vec![0; SCRATCH_SIZE]);
@@ -82,8 +81,6 @@ struct LinkTask {
     link: Arc<PeerLink>,
     reader: OwnedReadHalf,
     _permit: Option<AcceptPermit>,
-    /// The pause after a chunk of a source, during which nothing is written.
-    pause: Option<Pin<Box<Sleep>>>,
     /// Whether the peer has closed its TLS session. The socket may stay open.
     is_at_end: bool,
     /// True once the member knows that the link has ended, so that no notification is needed.
@@ -106,8 +103,7 @@ pub(super) fn start_link(home: &Arc<LinkContext>, place: &WorkerRuntime, made: L
         logs_in,
         permit,
     } = made;
-    let link =
-        Arc::new(PeerLink::new(id, port_id, socket).with_queue_budget(home.settings.queue_bytes));
+    let link = Arc::new(PeerLink::new(id, port_id, socket, home.settings.queue.clone()));
     if logs_in.is_some() {
         link.hold_frames();
     }
@@ -124,7 +120,6 @@ pub(super) fn start_link(home: &Arc<LinkContext>, place: &WorkerRuntime, made: L
         link,
         reader,
         _permit: permit,
-        pause: None,
         is_at_end: false,
         has_ended: false,
     };
@@ -220,14 +215,10 @@ impl LinkTask {
 
     /// Writes once. Returns false if there is nothing to write.
     fn write(&mut self, cx: &mut Context<'_>) -> Poll<bool> {
-        if let Some(rest) = &mut self.pause {
-            ready!(rest.as_mut().poll(cx));
-            self.pause = None;
-        }
-        match self.link.next_write() {
-            NextWrite::Nothing => return self.flush(cx),
-            NextWrite::Source(source) => self.request_next_chunk(source),
-            NextWrite::Bytes(frames) => {
+        match ready!(self.link.poll_next_write(cx.waker())) {
+            Err(reason) => self.link.fail(reason),
+            Ok(frames) if frames.is_empty() => return self.flush(cx),
+            Ok(frames) => {
                 let socket = self.link.socket();
                 ready!(socket.stream().poll_write_ready(cx)).unwrap_or_default();
                 match write_until_blocked(&frames, |slices| socket.write(slices)) {
@@ -253,19 +244,6 @@ impl LinkTask {
             Ok(()) | Err(_) => {}
         }
         Poll::Ready(true)
-    }
-
-    /// Asks the source for its next chunk, and starts a pause if the source requires pauses.
-    fn request_next_chunk(&mut self, mut source: Box<dyn ChunkSource>) {
-        let began = Instant::now();
-        match source.next_chunk(CHUNK_SIZE_MAX) {
-            Ok(chunk) => {
-                let rests = source.pauses_between_chunks() && chunk.is_some();
-                self.pause = rests.then(|| Box::pin(sleep(began.elapsed())));
-                self.link.requeue_source(source, chunk);
-            }
-            Err(reason) => self.link.fail(reason),
-        }
     }
 
     /// Reads once. An empty result means end of stream.
@@ -378,9 +356,6 @@ const SCRATCH_SIZE: usize = 128 << 10;
 /// Bytes per read on a paced link (one that is limited to one read per round). The value is small
 /// because a Totem token may have to wait while the member loads that many bytes of a snapshot.
 const PACED_SIZE: usize = 16 << 10;
-/// The maximum size of a source's chunk in bytes. The tree is read-locked while a chunk is
-/// produced.
-pub(super) const CHUNK_SIZE_MAX: usize = 96 << 10;
 /// The number of reads or writes after which the task yields to other tasks and the member.
 const TURNS_MAX: usize = 4;
 /// How long a link that is being closed may take to send its queued output.

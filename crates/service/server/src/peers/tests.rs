@@ -2,7 +2,7 @@
 
 mod encrypted;
 mod host;
-mod links;
+pub(super) mod links;
 mod logins;
 mod names;
 mod ports;

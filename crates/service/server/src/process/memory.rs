@@ -1,10 +1,10 @@
-//! The memory budget: how much memory the server may use, and how that is divided.
+//! The memory budget: how much memory the server may use, and what the system allows.
 //!
-//! The shares add up to three quarters. The rest covers the program itself, the allocator's
-//! overhead and short-lived copies. A member that receives another member's state holds two trees
-//! for a while, but has no clients then, so the second tree fits in the clients' shares and that
-//! rest.
+//! The tree, the watches and the buffers draw on one pool of three quarters of the budget; see
+//! [`crate::settings::pool`]. The rest covers the program itself, the allocator's overhead, and
+//! the queues of writes on their way to disks and to other members.
 
+use super::cgroup;
 use rustix::process::{Resource, getrlimit};
 use std::path::Path;
 
@@ -18,36 +18,33 @@ pub(crate) struct MemoryBudget {
 
 impl MemoryBudget {
     /// The configured budget, or else the lowest limit that the system imposes.
-    pub(crate) fn new(configured: Option<u64>) -> MemoryBudget {
-        let configured = configured.map(|bytes| (bytes, "quorate.memoryBudget"));
-        let of_system = || system_limit().map(|(bytes, source, _)| (bytes, source));
-        let (bytes, source) =
-            configured.or_else(of_system).unwrap_or((FALLBACK_BUDGET_BYTES, "default"));
-        MemoryBudget { bytes: usize::try_from(bytes).unwrap_or(usize::MAX), source }
+    pub(crate) fn new(configured: Option<u64>, system: SystemMemoryLimit) -> MemoryBudget {
+        let configured = configured.map(|bytes| MemoryBudget {
+            bytes: usize::try_from(bytes).unwrap_or(usize::MAX),
+            source: "quorate.memoryBudget",
+        });
+        configured.unwrap_or(MemoryBudget { bytes: system.bytes, source: system.source })
     }
 
-    /// The share for znodes, ACLs and sessions.
-    pub(crate) fn tree_bytes(self) -> usize {
-        self.percent(35)
+    /// What the tree and the watches may take together: as much as a JVM's usual heap.
+    pub(crate) fn pool_bytes(self) -> usize {
+        percent_of(self.without_program(), 75)
     }
 
-    /// The share for the watches of all connections.
-    pub(crate) fn watch_bytes(self) -> usize {
-        self.percent(20)
+    /// The size of each queue of writes: the recent log entries, and the frames for another member.
+    pub(crate) fn queue_bytes(self) -> usize {
+        (self.bytes / 40).min(QUEUE_BYTES_MAX)
     }
 
-    /// The share for the requests and replies that connections have buffered.
-    pub(crate) fn buffer_bytes(self) -> usize {
-        self.percent(10)
+    /// How much log a member may have to load at its next start, beside a tree of this size. A
+    /// starting member has no clients. Its log may exceed this limit by a third.
+    pub(crate) fn startup_log_bytes(self, tree_bytes: usize) -> usize {
+        let free = self.without_program().saturating_sub(tree_bytes + tree_bytes / 16);
+        (free / 3 * 2).clamp(self.bytes / 10, self.bytes / 10 * 3)
     }
 
-    /// The share for log entries that are kept in memory or queued for other members.
-    pub(crate) fn log_bytes(self) -> usize {
-        self.percent(10)
-    }
-
-    fn percent(self, percent: usize) -> usize {
-        percent_of(self.bytes, percent)
+    fn without_program(self) -> usize {
+        self.bytes - PROGRAM_BYTES.min(self.bytes / 2)
     }
 }
 
@@ -56,134 +53,95 @@ pub(crate) fn percent_of(bytes: usize, percent: usize) -> usize {
     bytes / 100 * percent
 }
 
-/// The limit that the system imposes on the whole process, whatever the configured budget.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct ProcessMemoryLimit {
-    pub(crate) bytes: usize,
-    measure: MemoryMeasure,
-}
-
-/// The memory to which a limit applies.
+/// The lowest limit that the system imposes on the whole process, whatever the configured budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum MemoryMeasure {
-    Resident,
-    Mapped,
+pub(crate) struct SystemMemoryLimit {
+    pub(crate) bytes: usize,
+    source: &'static str,
+    /// Whether the limit also counts memory that is mapped, but not resident.
+    counts_mapped: bool,
 }
 
-impl ProcessMemoryLimit {
-    pub(crate) fn of_system() -> Option<ProcessMemoryLimit> {
-        let (bytes, _, measure) = system_limit()?;
-        Some(ProcessMemoryLimit { bytes: usize::try_from(bytes).ok()?, measure })
+/// The memory of this process, in bytes.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct ProcessSize {
+    /// What counts toward the system's limit.
+    pub(crate) charged: usize,
+    pub(crate) resident: usize,
+}
+
+impl SystemMemoryLimit {
+    /// Reads the limit, which an operator can change at any time.
+    pub(crate) fn read() -> SystemMemoryLimit {
+        let read = |path: &Path| std::fs::read_to_string(path).ok();
+        let limits = [
+            (platform::machine_memory().map(|it| it.total), "the machine's memory", false),
+            (cgroup::memory_limit(read), "the cgroup's memory limit", false),
+            (getrlimit(Resource::Data).current, "ulimit -d", true),
+            // Allocators and thread stacks reserve much address space that they never use.
+            (getrlimit(Resource::As).current.map(|bytes| bytes / 2), "half of ulimit -v", true),
+        ];
+        let limits = limits.into_iter().filter_map(|(bytes, source, counts_mapped)| {
+            Some(SystemMemoryLimit { bytes: usize::try_from(bytes?).ok()?, source, counts_mapped })
+        });
+        limits.min().unwrap_or(FALLBACK)
     }
 
-    /// The memory that the process uses now, in bytes.
-    pub(crate) fn used(self) -> Option<usize> {
-        let memory = platform::own_memory()?;
-        let bytes = match self.measure {
-            MemoryMeasure::Resident => memory.anonymous,
-            MemoryMeasure::Mapped => memory.mapped_data,
-        };
-        usize::try_from(bytes).ok()
+    /// The memory that the process uses now.
+    pub(crate) fn process_size(self) -> ProcessSize {
+        let memory = platform::own_memory().unwrap_or_default();
+        let charged = if self.counts_mapped { memory.mapped_data } else { memory.anonymous };
+        let [charged, resident] =
+            [charged, memory.anonymous].map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
+        ProcessSize { charged, resident }
     }
 }
 
 /// Whether the system limits the process to so little memory that its threads should share one
-/// heap.
-///
-/// The queues to other members have a fixed maximum size. In a small process, their copies in the
-/// heaps of several threads can use up the margin between the guard's last resort and the limit.
+/// heap. A thread cannot reuse the free memory in another thread's heap.
 #[must_use]
 pub fn has_little_memory() -> bool {
-    system_limit().is_some_and(|(bytes, ..)| bytes < LITTLE_MEMORY)
+    SystemMemoryLimit::read().bytes < LITTLE_MEMORY
 }
 
 /// The memory that a temporary copy of a tree may take, in bytes: half of the machine's free
 /// memory, or less if the process would come within a tenth of its limit.
 pub(crate) fn memory_for_tree_copy() -> usize {
     let free = platform::machine_memory().and_then(|it| usize::try_from(it.available).ok());
-    let room =
-        |limit: ProcessMemoryLimit| Some((limit.bytes / 10 * 9).saturating_sub(limit.used()?));
-    let rooms = [free.map(|bytes| bytes / 2), ProcessMemoryLimit::of_system().and_then(room)];
-    rooms.into_iter().flatten().min().unwrap_or(usize::MAX)
+    let limit = SystemMemoryLimit::read();
+    allocator::release_free_memory();
+    let room = (limit.bytes / 10 * 9).saturating_sub(limit.process_size().charged);
+    free.map_or(room, |bytes| room.min(bytes / 2))
 }
 
-/// The lowest limit in bytes, its source, and what it applies to.
-fn system_limit() -> Option<(u64, &'static str, MemoryMeasure)> {
-    let read = |path: &Path| std::fs::read_to_string(path).ok();
-    let (resident, mapped) = (MemoryMeasure::Resident, MemoryMeasure::Mapped);
-    let limits = [
-        (platform::machine_memory().map(|it| it.total), "the machine's memory", resident),
-        (cgroup_limit(read), "the cgroup's memory limit", resident),
-        (getrlimit(Resource::Data).current, "ulimit -d", mapped),
-        // Allocators and thread stacks reserve much address space that they never use.
-        (getrlimit(Resource::As).current.map(|bytes| bytes / 2), "half of ulimit -v", mapped),
-    ];
-    limits.into_iter().filter_map(|(bytes, source, measure)| Some((bytes?, source, measure))).min()
-}
-
-/// The lowest memory limit of this process's cgroup and its ancestors, in version 1 or 2.
-///
-/// In a container, the cgroup's path may name directories that are not mounted there. The mount
-/// point itself, which is the last ancestor, is then the container's cgroup.
-fn cgroup_limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
-    let groups = read(Path::new("/proc/self/cgroup"))?;
-    let limit = |line: &str| {
-        let (controllers, group) = line.split_once(':')?.1.split_once(':')?;
-        let (mount, files) = match controllers {
-            "" => ("/sys/fs/cgroup", &["memory.max", "memory.high"][..]),
-            _ if controllers.split(',').any(|name| name == "memory") => {
-                ("/sys/fs/cgroup/memory", &["memory.limit_in_bytes"][..])
-            }
-            _ => return None,
-        };
-        let groups = Path::new(group.trim_start_matches('/')).ancestors();
-        let paths = groups.flat_map(|group| {
-            files.iter().map(move |file| Path::new(mount).join(group).join(file))
-        });
-        paths.filter_map(|path| read(&path)?.trim().parse::<u64>().ok()).min()
-    };
-    groups.lines().filter_map(limit).min()
-}
-
-/// The budget on a system that reports no limit and no memory size.
-const FALLBACK_BUDGET_BYTES: u64 = 8 << 30;
+/// The limit on a system that reports no limit and no memory size.
+const FALLBACK: SystemMemoryLimit =
+    SystemMemoryLimit { bytes: 8 << 30, source: "default", counts_mapped: false };
 /// See [`has_little_memory`].
-const LITTLE_MEMORY: u64 = 2 << 30;
+const LITTLE_MEMORY: usize = 2 << 30;
+/// About what an idle server needs.
+const PROGRAM_BYTES: usize = 16 << 20;
+/// A fast network carries this much in half a second.
+const QUEUE_BYTES_MAX: usize = 64 << 20;
 
 #[cfg(test)]
 mod tests {
-    use super::{MemoryBudget, cgroup_limit};
-    use std::path::Path;
-
-    fn limit(groups: &str, files: &[(&str, &str)]) -> Option<u64> {
-        cgroup_limit(|path| {
-            let own = [("/proc/self/cgroup", groups)];
-            let found = own.iter().chain(files).find(|(name, _)| Path::new(name) == path);
-            found.map(|(_, text)| (*text).to_owned())
-        })
-    }
-
-    #[test]
-    fn lowest_limit_among_the_ancestors_of_the_cgroup_counts() {
-        let files = [
-            ("/sys/fs/cgroup/system.slice/quorate.service/memory.max", "max\n"),
-            ("/sys/fs/cgroup/system.slice/memory.max", "500\n"),
-            ("/sys/fs/cgroup/user.slice/memory.max", "100\n"),
-        ];
-        assert_eq!(limit("0::/system.slice/quorate.service\n", &files), Some(500));
-        assert_eq!(limit("0::/\n", &files), None);
-    }
-
-    #[test]
-    fn container_finds_its_limit_at_the_mount_point() {
-        assert_eq!(limit("0::/\n", &[("/sys/fs/cgroup/memory.max", "400\n")]), Some(400));
-        let version_1 = [("/sys/fs/cgroup/memory/memory.limit_in_bytes", "300\n")];
-        assert_eq!(limit("5:cpu:/docker/a\n4:memory:/docker/a\n", &version_1), Some(300));
-    }
+    use super::{FALLBACK, MemoryBudget};
 
     #[test]
     fn configured_budget_overrides_the_system() {
-        assert_eq!(MemoryBudget::new(Some(1000)).tree_bytes(), 350);
-        assert_ne!(MemoryBudget::new(None).source, "quorate.memoryBudget");
+        assert_eq!(MemoryBudget::new(Some(1000), FALLBACK).bytes, 1000);
+        assert_eq!(MemoryBudget::new(None, FALLBACK).bytes, 8 << 30);
+    }
+
+    #[test]
+    fn longest_log_fits_beside_any_tree_that_the_pool_admits() {
+        for mib in [128, 400, 1024, 16_384] {
+            let budget = MemoryBudget::new(Some(mib << 20), FALLBACK);
+            for tree in (0..=10).map(|tenths| budget.pool_bytes() / 10 * tenths) {
+                let log = budget.startup_log_bytes(tree) / 3 * 4;
+                assert!(tree + log + super::PROGRAM_BYTES < budget.bytes, "{mib} MiB, {tree}");
+            }
+        }
     }
 }

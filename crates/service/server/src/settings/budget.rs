@@ -1,14 +1,21 @@
 //! Derives the limits on writes and on the log from the configuration and the memory budget.
 
 use super::{Settings, size_or_default};
+use crate::peers::SendQueueLimits;
 use crate::settings::RunAheadLimits;
 use crate::settings::engine::EngineConfigError;
+use crate::settings::pool::MemoryPool;
 use broadcast::LogFormat;
 use keeper::WriteLimits;
 use std::time::Duration;
 use storage::Disk;
 
 impl Settings {
+    pub(crate) fn memory_pool(&self) -> MemoryPool {
+        MemoryPool::new(&self.config, self.memory)
+    }
+
+    /// The limits of a server that has no watches.
     pub(crate) fn write_limits(&self) -> WriteLimits {
         let configured = &self.config.limits.writes;
         let mut limits = WriteLimits::of(&self.keeper);
@@ -16,22 +23,20 @@ impl Settings {
             limits.transaction_bytes = limits.transaction_bytes.min(JOURNAL_ITEM_BYTES_MAX);
         }
         limits.acl_bytes = usize::try_from(configured.acl_bytes).unwrap_or(usize::MAX);
-        limits.tree_bytes =
-            size_or_default(configured.tree_bytes, self.memory.tree_bytes().min(TREE_BYTES_MAX));
+        limits.tree_bytes = self.memory_pool().highest_limits().tree;
         let of_session = (limits.tree_bytes / 10).clamp(EPHEMERAL_BYTES_MIN, EPHEMERAL_BYTES_MAX);
         limits.session_ephemeral_bytes =
             size_or_default(configured.session_ephemeral_bytes, of_session);
         limits.ephemeral_bytes = size_or_default(configured.ephemeral_bytes, limits.tree_bytes / 2);
-        let extra_work = (self.memory.log_bytes() / 4).min(EXTRA_WORK_BYTES_MAX);
+        let extra_work = self.memory.queue_bytes().min(EXTRA_WORK_BYTES_MAX);
         limits.extra_work_bytes =
             size_or_default(configured.extra_work_bytes, extra_work.max(limits.transaction_bytes));
         limits
     }
 
-    /// How many bytes of committed entries stay in memory for members that lag. While a member
-    /// catches up, four times as many may stay.
+    /// How many bytes of committed entries stay in memory for members that lag.
     pub(crate) fn recent_log_bytes(&self) -> usize {
-        (self.memory.log_bytes() / 4).min(RECENT_BYTES_MAX)
+        self.memory.queue_bytes()
     }
 
     /// How far the member may run ahead of its disk. A leader keeps as many bytes in flight to it.
@@ -39,17 +44,11 @@ impl Settings {
         RunAheadLimits { time: RUN_AHEAD_MAX, bytes: self.recent_log_bytes() }
     }
 
-    /// How many bytes the budget allows to be queued for another member. The largest transactions
-    /// always fit.
-    pub(crate) fn peer_queue_bytes(&self) -> usize {
-        self.memory.log_bytes().max(self.keeper.field_size_max.saturating_mul(8))
-    }
-
-    /// How much log a member may have to load or replay at its next start. A starting member has no
-    /// clients, so it can use their shares, but the program itself needs a part of a small budget.
-    pub(crate) fn startup_log_bytes(&self) -> usize {
-        let shares = self.memory.log_bytes() + self.memory.watch_bytes();
-        shares - PROGRAM_BYTES.min(shares / 2)
+    /// Where the frames for another member wait.
+    pub(crate) fn send_queue_limits(&self) -> SendQueueLimits {
+        let memory_bytes =
+            self.memory.queue_bytes().max(self.keeper.field_size_max.saturating_mul(2));
+        SendQueueLimits { memory_bytes, directory: self.config.storage.data_dir.clone() }
     }
 
     /// The member's configuration. If the server removes old logs itself, it takes snapshots so
@@ -78,8 +77,6 @@ impl Settings {
 
 /// The largest transaction in a journal's record, which also has the engine's own fields.
 const JOURNAL_ITEM_BYTES_MAX: usize = storage::journal::RECORD_SIZE_MAX - (4 << 20);
-/// The tree can address 32 GiB of short names and data.
-const TREE_BYTES_MAX: usize = 28 << 30;
 /// Twice what ZooKeeper can delete when a session ends.
 const EPHEMERAL_BYTES_MIN: usize = 4 << 20;
 /// Ending a session with this many bytes of short paths takes about half a second.
@@ -88,9 +85,6 @@ const EPHEMERAL_BYTES_MAX: usize = 32 << 20;
 const EXTRA_WORK_BYTES_MAX: usize = 32 << 20;
 /// Even on a tiny disk, this much is logged between two snapshots.
 const LOG_BYTES_MIN: u64 = 4 << 20;
-/// About half of what an idle server needs. The rest comes from the share that is not assigned.
-const PROGRAM_BYTES: usize = 12 << 20;
-const RECENT_BYTES_MAX: usize = 64 << 20;
 /// Half the time after which a ZAB leader with the usual settings drops a slow follower.
 const RUN_AHEAD_MAX: Duration = Duration::from_secs(5);
 
@@ -117,11 +111,11 @@ mod tests {
 
     #[test]
     fn limits_follow_the_budget_unless_they_are_configured() {
-        let limits = settings("quorate.memoryBudget=1000000000").write_limits();
-        assert_eq!(limits.tree_bytes, 350_000_000);
+        let limits = settings("quorate.memoryBudget=1016777216").write_limits();
+        assert_eq!(limits.tree_bytes, 750_000_000);
         assert_eq!(
             (limits.session_ephemeral_bytes, limits.ephemeral_bytes),
-            (32 << 20, 175_000_000)
+            (32 << 20, 375_000_000)
         );
         let limits = settings("quorate.maxTreeBytes=100 MB\nquorate.maxAclBytes=1k").write_limits();
         assert_eq!((limits.tree_bytes, limits.acl_bytes), (100 << 20, 1024));

@@ -15,6 +15,7 @@
 
 use crate::process::clock::Clock;
 use crate::process::sync::{AbortOnPanic, lock, unwrap_or_abort};
+use crate::settings::pool::PoolShares;
 use crate::state::connection_table::{ConnectionEntry, ConnectionTable, ConnectionTableGuard};
 use crate::state::limits::ResourceLimits;
 use crate::state::limits::buffers::{BufferMemoryLimiter, GRANULARITY_BYTES, OutputAddedBy};
@@ -23,7 +24,7 @@ use crate::status::published::PublishedMemberState;
 use crate::worker::WorkerSharedState;
 use base::{ConnectionId, Time};
 use crossbeam_utils::sync::{ShardedLock, ShardedLockReadGuard};
-use keeper::{ClientConnections, Connection, ConnectionLimitKind, WatchTable};
+use keeper::{ClientConnections, Connection, ConnectionLimitKind, ConnectionLimits, WatchTable};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -37,8 +38,10 @@ pub(crate) struct TreeAndConnections {
     /// watches are locked.
     is_sweeping: AtomicBool,
     pub(crate) table: ConnectionTable,
+    /// The limits at startup. Only those on writes in flight never change.
     pub(crate) limits: ResourceLimits,
-    /// The limit for all watches that applies now; see [`TreeAndConnections::limit_memory_growth`].
+    connection_limits: Mutex<ConnectionLimits>,
+    /// The limit for all watches that applies now.
     watch_limit: AtomicUsize,
     pub(crate) buffers: BufferMemoryLimiter,
     clock: Clock,
@@ -65,6 +68,7 @@ impl TreeAndConnections {
             is_sweeping: AtomicBool::new(false),
             table: ConnectionTable::default(),
             limits,
+            connection_limits: Mutex::new(limits.connection),
             watch_limit: AtomicUsize::new(limits.watch_bytes),
             buffers: BufferMemoryLimiter::new(limits.buffer_bytes),
             clock,
@@ -98,30 +102,40 @@ impl TreeAndConnections {
         self.watch_limit.load(Ordering::Relaxed)
     }
 
-    /// The limits that apply now. The sums may be lower than configured; see
-    /// [`TreeAndConnections::limit_memory_growth`].
+    /// The limits that apply now.
     pub(crate) fn current_limits(&self) -> ResourceLimits {
         let (watch_bytes, buffer_bytes) = (self.watch_limit(), self.buffers.limit());
-        ResourceLimits { watch_bytes, buffer_bytes, ..self.limits }
+        ResourceLimits {
+            connection: self.connection_limits(),
+            watch_bytes,
+            buffer_bytes,
+            ..self.limits
+        }
     }
 
-    /// Lets watches and buffers grow by at most `room` bytes together. Each keeps a quarter of its
-    /// configured limit, because the process may be large only with memory that is free for reuse.
-    /// Returns the bytes that they use.
-    pub(crate) fn limit_memory_growth(&self, room: usize) -> usize {
-        let limit = |configured: usize, used: usize, share: usize| {
-            (used + share).clamp(configured / 4, configured)
-        };
-        let (watches, buffers) = (lock(&self.watches).total_usage().bytes, self.buffers.bytes());
-        let watch_limit = limit(self.limits.watch_bytes, watches, room / 3 * 2);
+    /// The limits of each connection.
+    pub(crate) fn connection_limits(&self) -> ConnectionLimits {
+        *lock(&self.connection_limits)
+    }
+
+    /// What the tree, the watches and the buffers use. The caller must hold no lock.
+    pub(crate) fn memory_usage(&self) -> PoolShares {
+        let tree = self.tree().memory();
+        let watches = lock(&self.watches).total_usage().bytes;
+        PoolShares { tree, watches, buffers: self.buffers.bytes() }
+    }
+
+    /// Changes the limits of all clients. The caller must hold no lock.
+    pub(crate) fn set_client_limits(&self, sums: PoolShares, each: ConnectionLimits) {
         // Every batch of reads loads it, so it is written only if it changes.
-        if watch_limit != self.watch_limit() {
-            self.watch_limit.store(watch_limit, Ordering::Relaxed);
+        if sums.watches != self.watch_limit() {
+            self.watch_limit.store(sums.watches, Ordering::Relaxed);
+            self.enforce_watch_limit();
         }
-        // Buffers exceed their limit by a few replies. That must not raise it again and again.
-        let kept = if room == 0 { 0 } else { buffers };
-        self.buffers.set_limit(limit(self.limits.buffer_bytes, kept, room / 3));
-        watches + buffers
+        self.buffers.set_limit(sums.buffers);
+        if std::mem::replace(&mut *lock(&self.connection_limits), each) != each {
+            self.table.all().iter().for_each(|entry| entry.lock().connection.set_limits(each));
+        }
     }
 
     /// Disconnects the clients with the most watches until the sum is within its limit. The caller

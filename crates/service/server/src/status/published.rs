@@ -1,6 +1,7 @@
 //! State that the driver publishes for other threads. Those threads must not wait for the driver,
 //! because it may be waiting for the disk.
 
+use crate::process::memory::SystemMemoryLimit;
 use crate::process::sync::lock;
 use crate::status::alarms::{ActiveAlarms, AlarmKind};
 use crate::status::counters::ThreadCounters;
@@ -26,6 +27,12 @@ pub(crate) struct PublishedMemberState {
     pub(crate) limit_log: LimitReachedLog,
     /// The limit for the tree's memory that is in effect.
     pub(crate) tree_limit: AtomicUsize,
+    /// Whether the process is so close to the system's limit that nothing may grow.
+    pub(crate) is_memory_short: AtomicBool,
+    /// The system's limit, which another thread reads for the driver. `None` until it has done so.
+    pub(crate) system_memory: Mutex<Option<SystemMemoryLimit>>,
+    /// The members that are catching up from this one.
+    pub(crate) transfers: Mutex<Vec<four_letter_words::StateTransfer>>,
     pub(crate) alarms: ActiveAlarms,
     pub(crate) disk: DiskActivity,
     /// Why the server no longer writes, if a write has failed.

@@ -2,9 +2,6 @@
 
 use super::TestServer;
 use super::client::{Client, get, set, word};
-use crate::process::clock::Clock;
-use crate::state::hub::TreeAndConnections;
-use crate::state::limits::ResourceLimits;
 use jute::Encode;
 use std::io::{Read, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -167,19 +164,6 @@ fn slow_reader_of_a_huge_reply_gives_way_and_the_waiting_client_gets_its_pings_a
         assert_eq!(xids, [Some(xid::PING), Some(read)]);
     });
     assert_eq!(metric(&server, "client_limit_refusals"), 1);
-}
-
-#[test]
-fn watches_get_only_the_memory_that_is_left() {
-    let limits = ResourceLimits { watch_bytes: 1200, ..ResourceLimits::default() };
-    let owners = wire::EphemeralOwnerCodec { extended_types: true, emulate_353_ttl: false };
-    let tree = tree::Tree::new(tree::Config { digest: false, owners });
-    let connections = TreeAndConnections::with_limits(tree, limits, Clock::start());
-    let limits = [3000, 900, 0, 3000].map(|room| {
-        connections.limit_memory_growth(room);
-        connections.current_limits().describe(keeper::ConnectionLimitKind::TotalWatches).1
-    });
-    assert_eq!(limits, [1200, 600, 300, 1200]);
 }
 
 #[test]

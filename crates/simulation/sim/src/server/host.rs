@@ -2,10 +2,11 @@
 
 use crate::connections::ServerSideConnection;
 use crate::faulty_disk::FaultyDisk;
-use crate::peers::{OutgoingStateTransfer, PendingDiskRead};
+use crate::peers::PendingDiskRead;
 use crate::session_expiry::LastSessionContact;
 use crate::shared::SharedState;
 use crate::snapshots::SnapshotProgress;
+use crate::transfers::OutgoingStateTransfer;
 use base::{ConnectionId, Time};
 use broadcast::LinkId;
 use keeper::SubmissionQueue;
@@ -25,6 +26,8 @@ pub(crate) struct LiveServerState {
     pub(crate) snapshot: Option<(SnapshotProgress, i64)>,
     /// State transfers in progress to other members.
     pub(crate) transfers: BTreeMap<LinkId, OutgoingStateTransfer>,
+    /// When a slow disk began to write the snapshot of a received tree.
+    pub(crate) install_began: Option<base::Time>,
     /// Disk reads that the member has requested.
     pub(crate) reads: VecDeque<PendingDiskRead>,
     pub(crate) server_ends: BTreeMap<ConnectionId, ServerSideConnection>,
@@ -65,6 +68,7 @@ impl LiveServerState {
             link_events: VecDeque::new(),
             snapshot: None,
             transfers: BTreeMap::new(),
+            install_began: None,
             reads: VecDeque::new(),
             server_ends: BTreeMap::new(),
             accepted_count: 0,

@@ -58,6 +58,7 @@ impl HealthAssessment {
         problems.extend(self.links.all().filter(is_cut).map(MemberLink::describe));
         problems.extend(state.members.iter().filter_map(differing_settings_warning));
         problems.extend(state.members.iter().flat_map(alarm_messages));
+        problems.extend(state.members.iter().flat_map(transfer_messages));
         let (health, summary) = summarize_health(&members, &self.roster, &problems);
         let elections = state.elections.values().rev().cloned().collect();
         let hints = operator_hints(state, &self.roster);
@@ -259,6 +260,11 @@ fn differing_settings_warning(polled: &PolledMember) -> Option<String> {
 fn alarm_messages(polled: &PolledMember) -> impl Iterator<Item = String> {
     let raised = polled.current_report().into_iter().flat_map(|report| &report.status.alarms);
     raised.map(|alarm| format!("Member {} has the {alarm}", polled.name()))
+}
+
+fn transfer_messages(polled: &PolledMember) -> impl Iterator<Item = String> {
+    let transfers = polled.current_report().into_iter().flat_map(|report| &report.status.transfers);
+    transfers.map(ToString::to_string)
 }
 
 fn operator_hints(state: &MonitorState, status: &QuorumStatus) -> Vec<String> {

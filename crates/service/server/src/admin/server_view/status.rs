@@ -70,6 +70,7 @@ impl ServerView {
                 .then(|| status.followers.iter().chain(&status.observers).map(id).collect()),
             differing_settings: role_status.differing_settings().unwrap_or_default(),
             elections: elections.recent.into(),
+            transfers: lock(&self.service.published.transfers).clone(),
             ..own
         }
     }

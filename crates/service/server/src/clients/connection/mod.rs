@@ -151,7 +151,7 @@ impl ConnectionTask {
             server_state.hub.table.insert(&worker, |id| Connection::new(id, remote, now, keeper));
         let id = {
             let mut state = entry.lock();
-            state.connection.set_limits(server_state.hub.limits.connection);
+            state.connection.set_limits(server_state.hub.connection_limits());
             state.connection.enable_reply_backpressure();
             state.buffer_usage = Some(ConnectionBufferUsage::default());
             state.connection.id()

@@ -2,7 +2,7 @@
 
 use super::host::{Host, TIMEOUT, linked, with_socket};
 use crate::peers::chunk_source::ChunkSource;
-use crate::peers::task::CHUNK_SIZE_MAX;
+use crate::peers::spool::CHUNK_SIZE_MAX;
 use broadcast::LinkId;
 use bytes::Bytes;
 use node::Input;
@@ -13,7 +13,7 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 
 /// Bytes whose values depend on their offset in the stream.
-pub(super) fn pattern(from: usize, size: usize) -> Vec<u8> {
+pub(in crate::peers) fn pattern(from: usize, size: usize) -> Vec<u8> {
     // Copy whole periods of the pattern. In an unoptimized build, computing each byte would take
     // most of the test's time.
     static PERIOD: std::sync::LazyLock<Vec<u8>> =
@@ -32,19 +32,23 @@ fn read_all(socket: &mut TcpStream, size: usize) -> Vec<u8> {
     bytes
 }
 
+/// How long a source that rests takes for a chunk.
+const CHUNK_TIME: Duration = Duration::from_millis(2);
+
 /// A stream of the pattern.
-pub(super) struct PatternSource {
+pub(in crate::peers) struct PatternSource {
     at: usize,
     end: usize,
     /// The offset at which the stream fails.
     breaks_at: usize,
     rests: bool,
+    pub(in crate::peers) holds_memory: bool,
 }
 
 impl PatternSource {
     /// The pattern from offset `at` to `end`.
-    pub(super) fn new(at: usize, end: usize) -> PatternSource {
-        PatternSource { at, end, breaks_at: usize::MAX, rests: false }
+    pub(in crate::peers) fn new(at: usize, end: usize) -> PatternSource {
+        PatternSource { at, end, breaks_at: usize::MAX, rests: false, holds_memory: false }
     }
 }
 
@@ -53,10 +57,21 @@ impl ChunkSource for PatternSource {
         if self.at >= self.breaks_at {
             return Err("the stream broke off".to_owned());
         }
+        if self.rests {
+            std::thread::sleep(CHUNK_TIME);
+        }
         let size = size_max.min(self.end.min(self.breaks_at) - self.at);
         let chunk = pattern(self.at, size);
         self.at += size;
         Ok((size > 0).then(|| chunk.into()))
+    }
+
+    fn expected_bytes(&self) -> u64 {
+        (self.end.min(self.breaks_at) - self.at) as u64
+    }
+
+    fn holds_memory(&self) -> bool {
+        self.holds_memory
     }
 
     fn pauses_between_chunks(&self) -> bool {
@@ -104,13 +119,15 @@ fn output_for_a_slow_reader_is_queued_in_order() {
 }
 
 #[test]
-fn stalled_peer_is_disconnected_without_blocking_others() {
-    let (mut host, link, _deaf) = with_socket();
-    let frame = Bytes::from(vec![1; 1 << 20]);
-    (0..80).for_each(|_| host.send_now(link, frame.clone()));
-    let reason = host.down(link);
-    assert!(reason.ends_with("the peer is too slow"), "{reason}");
-    host.send_now(link, frame);
+fn output_for_a_stalled_peer_waits_on_disk_without_blocking_the_member() {
+    let (mut host, link, mut socket) = with_socket();
+    let size = 1 << 20;
+    (0..80).for_each(|n| host.send_now(link, pattern(n * size, size)));
+    let [(_, progress)] = host.peers.poll_bulk_links(base::Time::ZERO)[..] else {
+        panic!("no backlog")
+    };
+    assert!(progress.remaining > 64 << 20, "{progress:?}");
+    assert!(read_all(&mut socket, 80 * size) == pattern(0, 80 * size));
     host.assert_silent();
 }
 
@@ -120,8 +137,7 @@ fn source_is_read_on_demand_and_later_frames_follow_it() {
     let [(mut sender, to), (mut receiver, from)] = linked();
     sender.send(to, pattern(0, 1000));
     sender.peers.send_chunk_source(to, Box::new(PatternSource::new(1000, size)));
-    // Queue more bytes than the normal limit allows. That works because a higher limit applies
-    // while a source is being sent.
+    // Queue more bytes than fit in memory.
     let behind = Bytes::from(vec![7; 1 << 20]);
     (0..70).for_each(|_| sender.send_now(to, behind.clone()));
     let mut at = 0;
@@ -152,9 +168,8 @@ fn throttled_source_pauses_after_each_chunk() {
     sender.send_now(to, Bytes::from_static(b"behind"));
     let received = receiver.receive(from, size + 6);
     assert!(received[..size] == pattern(0, size) && received[size..] == *b"behind");
-    // The runtime's timer has millisecond resolution.
     let pieces = size.div_ceil(CHUNK_SIZE_MAX) as u32;
-    assert!(began.elapsed() >= (pieces - 1) * Duration::from_millis(1));
+    assert!(began.elapsed() >= (pieces - 1) * CHUNK_TIME * 2);
 }
 
 #[test]

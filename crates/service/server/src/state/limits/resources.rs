@@ -1,5 +1,6 @@
 //! The limits on what connections hold, with defaults that are derived from the memory budget.
 
+use crate::settings::pool::FRAMES_BUFFERED_MIN;
 use crate::settings::{Settings, size_or_default, to_usize};
 use keeper::{ConnectionLimitKind, ConnectionLimits, OUTBOX_MAX_BYTES};
 
@@ -13,20 +14,25 @@ pub(crate) struct ResourceLimits {
 }
 
 impl ResourceLimits {
+    /// The limits of a server that holds nothing yet.
     pub(crate) fn new(settings: &Settings) -> ResourceLimits {
-        let held = settings.config.limits.held;
-        let watch_bytes = size_or_default(held.watch_bytes, settings.memory.watch_bytes());
+        let (held, highest) =
+            (settings.config.limits.held, settings.memory_pool().highest_limits());
+        let (watch_bytes, buffer_bytes) = (highest.watches, highest.buffers);
+        // A single reply or write does not wait for room, so these limits must suit a full pool.
         let frames = settings.keeper.frame_size_max.saturating_mul(FRAMES_BUFFERED_MIN);
-        let buffer_bytes =
-            size_or_default(held.buffer_bytes, settings.memory.buffer_bytes().max(frames));
+        let usual_buffers =
+            size_or_default(held.buffer_bytes, (settings.memory.bytes / 10).max(frames));
         let in_flight_bytes =
-            size_or_default(held.in_flight_bytes, (buffer_bytes / 4).min(IN_FLIGHT_BYTES));
+            size_or_default(held.in_flight_bytes, (usual_buffers / 4).min(IN_FLIGHT_BYTES));
         let reply_bytes =
-            size_or_default(held.reply_bytes, (buffer_bytes / 4 * 3).min(REPLY_BYTES));
+            size_or_default(held.reply_bytes, (usual_buffers / 4 * 3).min(REPLY_BYTES));
+        let of_session =
+            if held.watch_bytes.is_some() { watch_bytes / 2 } else { watch_bytes / 8 * 7 };
         let reply_bytes = reply_bytes.min(REPLY_BYTES_MAX);
         let output_bytes = (reply_bytes + OUTPUT_BESIDE_REPLY_BYTES).max(OUTBOX_MAX_BYTES);
         let connection = ConnectionLimits {
-            watch_bytes: size_or_default(held.session_watch_bytes, watch_bytes / 2),
+            watch_bytes: size_or_default(held.session_watch_bytes, of_session),
             reply_bytes,
             output_bytes: size_or_default(held.unread_bytes, output_bytes),
             in_flight_bytes: in_flight_bytes / 4,
@@ -56,10 +62,8 @@ impl ResourceLimits {
     }
 }
 
-/// By default the buffers have room for this many frames of the largest size.
-const FRAMES_BUFFERED_MIN: usize = 8;
-/// The highest default for writes in flight. A link to another member is closed at 64 MiB of unsent
-/// output, and a leader's links carry the writes of all members.
+/// The highest default for writes in flight. A link to another member keeps 64 MiB of unsent output
+/// in memory, and a leader's links carry the writes of all members.
 const IN_FLIGHT_BYTES: usize = 16 << 20;
 /// The highest default for a reply. Writes wait while a reply is built.
 const REPLY_BYTES: usize = 128 << 20;
