@@ -17,10 +17,10 @@ Acl = Sequence[tuple[int, str, str]]
 ALL = 31
 OPEN: Acl = [(ALL, "world", "anyone")]
 EPHEMERAL = 1
-MULTI, MULTI_READ, AUTH = 14, 22, 100
+MULTI, MULTI_READ, AUTH, SET_WATCHES = 14, 22, 100, 101
 PING: Request = (11, b"")
 CLOSE: Request = (-11, b"")
-RESERVED_XIDS = {PING[0]: -2, AUTH: -4}
+RESERVED_XIDS = {PING[0]: -2, AUTH: -4, SET_WATCHES: -8}
 OUTCOMES = {
     0: "OK",
     -4: "ConnectionLoss",
@@ -73,6 +73,16 @@ def get_data(path: str) -> Request:
     return 4, string(path) + b"\0"
 
 
+def watch_children(path: str) -> Request:
+    return 8, string(path) + b"\1"
+
+
+def set_watches(data: Sequence[str], children: Sequence[str]) -> Request:
+    """What a client sends after a reconnect, if it has seen every change."""
+    lists = (integer(len(paths)) + b"".join(map(string, paths)) for paths in (data, [], children))
+    return SET_WATCHES, struct.pack(">q", 2**62) + b"".join(lists)
+
+
 def get_children(path: str) -> Request:
     return 8, string(path) + b"\0"
 
@@ -111,8 +121,8 @@ def outcome(request: Request, response: bytes) -> str:
 class Session:
     """A connection with a new session. Methods raise OSError if the server disconnects or does not respond."""
 
-    def __init__(self, port: int, timeout: float = 30.0) -> None:
-        self.socket = socket.create_connection(("127.0.0.1", port), 30)
+    def __init__(self, port: int, timeout: float = 30.0, host: str = "127.0.0.1") -> None:
+        self.socket = socket.create_connection((host, port), 30)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         # A reset leaves no port in TIME_WAIT, so a loop of connections does not run out of ports.
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))

@@ -3,7 +3,8 @@
 import dataclasses
 import math
 import sys
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from pathlib import Path
 from statistics import median
 
 from systems import Sample
@@ -56,3 +57,15 @@ def spread(measured: Sequence[float]) -> str:
 def table(head: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
     lines = [f"| {' | '.join(cells)} |" for cells in (head, *rows)]
     return "\n".join([lines[0], "|---" * len(head) + "|", *lines[1:]])
+
+
+def insert(page: Path, blocks: Mapping[str, str]) -> None:
+    """Replaces the text between `<!-- measured: NAME -->` and `<!-- end -->`."""
+    text = page.read_text()
+    for name, block in blocks.items():
+        before, mark, rest = text.partition(f"<!-- measured: {name} -->\n")
+        _, end, after = rest.partition("<!-- end -->")
+        if not end:
+            sys.exit(f"report: {page} has no place for {name}")
+        text = f"{before}{mark}\n{block}\n\n{end}{after}"
+    page.write_text(text)

@@ -173,6 +173,7 @@ fn full_tier_steps(commit: u64) -> Result<Vec<Step>> {
     steps.extend(
         release_steps()
             .chain(faulty_client_steps())
+            .chain(container_steps())
             .map(|step| step.with_binary(BinaryProfile::Release)),
     );
     // Building one test of the `quorate` package also builds its binary. Only the crates that the
@@ -186,7 +187,7 @@ fn full_tier_steps(commit: u64) -> Result<Vec<Step>> {
         step("counts", "cargo xtask counts"),
         step("installed", "interop/deployment/install"),
         step("features", ".ci/features"),
-        step("api", ".ci/api 7b95caa && .ci/api 19ecdff3"),
+        step("api", ".ci/api 7b95caa && .ci/api 19ecdff3 && .ci/api f15539c9"),
         step("plain-clone", format!(".ci/plain-clone {TEST_COMMAND}")),
         step("kerberos", kerberos),
         step("benches", "cd benches && cargo clippy --quiet --locked --all-targets -- -D warnings"),
@@ -238,6 +239,15 @@ fn faulty_client_steps() -> impl Iterator<Item = Step> {
         let line = format!("interop/faulty-clients/check \"$QUORATE_BIN\" --engine {engine}");
         step(format!("faulty-clients-{engine}"), line)
     })
+}
+
+fn container_steps() -> impl Iterator<Item = Step> {
+    let check = "interop/containers/check \"$QUORATE_BIN\"";
+    let catch_up = ["zab", "raft", "paxos", "totem"].map(|engine| {
+        let line = format!("{check} catch-up --systems ZooKeeper,{engine}");
+        step(format!("containers-catch-up-{engine}"), line)
+    });
+    [step("containers-capacity", format!("{check} capacity"))].into_iter().chain(catch_up)
 }
 
 /// A simulator and the seeds that it must pass.

@@ -6,6 +6,7 @@ use e2e::ensemble::Ensemble;
 use e2e::operator::wait_until;
 use e2e::servers::{ServerKind, tool_cache_dir};
 use std::net::SocketAddr;
+use std::path::PathBuf;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -21,6 +22,61 @@ fn no_write_is_lost_in_a_rolling_upgrade_from_19ecdff3() -> Result<()> {
     upgrade_each_engine("19ecdff3")
 }
 
+#[test]
+#[ignore = "needs the previous release"]
+fn no_write_is_lost_in_a_rolling_upgrade_from_1_0() -> Result<()> {
+    upgrade_each_engine(RELEASE_1_0)
+}
+
+#[test]
+#[ignore = "needs the previous release"]
+fn state_transfers_work_between_this_release_and_1_0_in_both_directions() -> Result<()> {
+    for kind in [ServerKind::QUORATE, ServerKind::RAFT, ServerKind::PAXOS, ServerKind::TOTEM] {
+        transfer_both_ways(&kind).with_context(|| kind.to_string())?;
+    }
+    Ok(())
+}
+
+/// A member that lags is upgraded first, and after the others it is rolled back.
+fn transfer_both_ways(kind: &ServerKind) -> Result<()> {
+    let mut ensemble = prepared(kind, 3)?;
+    let previous = Some(previous_binary(RELEASE_1_0)?);
+    for n in 0..3 {
+        ensemble.set_binary(n, previous.clone());
+        ensemble.add_config_line(n, "commitLogCount=500");
+        ensemble.add_config_line(n, "forceSnapshotSync=true");
+    }
+    ensemble.start_all()?;
+    let (acknowledged, stop, address) =
+        (Mutex::new(Vec::new()), AtomicBool::new(false), ensemble.address(0));
+    let count = || acknowledged.lock().expect("no writer panics").len();
+    let mut lag_and_join = |others: Option<PathBuf>, late: Option<PathBuf>| {
+        for n in 0..2 {
+            ensemble.set_binary(n, others.clone());
+            ensemble.restart(n)?;
+        }
+        ensemble.kill(2)?;
+        let before = count();
+        wait_until("the member lags", || Ok(count() > before + 300))?;
+        ensemble.set_binary(2, late);
+        ensemble.start(2)?;
+        super::write(&ensemble, 2, &format!("/joined-{before}"))
+    };
+    std::thread::scope(|scope| {
+        scope.spawn(|| write_until(0, address, &acknowledged, &stop));
+        let joined = lag_and_join(previous.clone(), None)
+            .and_then(|()| lag_and_join(None, previous.clone()));
+        stop.store(true, Ordering::SeqCst);
+        joined
+    })?;
+    ensemble
+        .check_all_have_znodes(&Vec::from_iter(ensemble.znode_paths(0)?.iter().map(String::as_str)))
+}
+
+fn previous_binary(release: &str) -> Result<PathBuf> {
+    Ok(tool_cache_dir()?.join(format!("releases/{release}/quorate")))
+}
+
 fn upgrade_each_engine(release: &str) -> Result<()> {
     for kind in [ServerKind::QUORATE, ServerKind::RAFT, ServerKind::PAXOS, ServerKind::TOTEM] {
         for order in [[0, 1, 2], [2, 1, 0]] {
@@ -32,7 +88,7 @@ fn upgrade_each_engine(release: &str) -> Result<()> {
 
 fn upgrade(kind: &ServerKind, release: &str, order: [usize; 3]) -> Result<()> {
     let mut ensemble = prepared(kind, 3)?;
-    let previous = tool_cache_dir()?.join(format!("releases/{release}/quorate"));
+    let previous = previous_binary(release)?;
     (0..3).for_each(|n| ensemble.set_binary(n, Some(previous.clone())));
     ensemble.start_all()?;
     let (acknowledged, stop) = (Mutex::new(Vec::new()), AtomicBool::new(false));
@@ -104,3 +160,4 @@ fn write_until(
 /// Enough writes to make the members take snapshots during the upgrade. Each write takes three
 /// transactions.
 const WRITES_PER_STAGE: usize = 100;
+const RELEASE_1_0: &str = "f15539c9";

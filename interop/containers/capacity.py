@@ -1,0 +1,171 @@
+"""How much a server holds in a container, before it refuses, exits or stalls.
+
+A full ensemble must then still serve locks, restart, and replace a member's tree, in the same memory.
+"""
+
+import contextlib
+import dataclasses
+import functools
+import itertools
+from collections.abc import Callable, Iterator, Sequence
+
+import wire
+from container import MIB, ZOOKEEPER, contained
+from ensemble import ENGINES, Ensemble
+from harness import Tally
+from ordinary import CheckError
+from rounds import table
+
+# The number of znodes under one parent, and of those that the watches are set on.
+CHILDREN, WATCHED = 1000, 150_000
+
+
+def path(number: int) -> str:
+    return f"/tenant-{number // CHILDREN:06}/znode-{number:09}"
+
+
+def count_accepted(session: wire.Session, requests: Iterator[wire.Request], depth: int, accepted: set[str]) -> int:
+    """Sends requests until the server refuses one, or does not respond."""
+    count = 0
+    with contextlib.suppress(OSError):
+        for outcome in session.pipeline(requests, depth):
+            if outcome not in accepted:
+                break
+            count += 1
+    return count
+
+
+def fill(port: int, size: int, most: int | None = None) -> int:
+    """Creates znodes with this much data, and returns their number."""
+    data, batch = bytes(size), 100 if size < 1000 else 1
+
+    def creates(first: int) -> wire.Request:
+        parent = [wire.create(path(first).rpartition("/")[0])] if first % CHILDREN == 0 else []
+        return wire.multi([*parent, *(wire.create(path(n), data) for n in range(first, first + batch))])
+
+    firsts = itertools.count(0, batch) if most is None else range(0, most, batch)
+    depth = max(1, min(200, 2 * MIB // (batch * (size + 100))))
+    return batch * count_accepted(wire.Session(port).established(), map(creates, firsts), depth, {"OK"})
+
+
+def watch_missing(port: int) -> int:
+    """One session watches paths that do not exist."""
+    watches = (wire.watch_exists(path(n)) for n in itertools.count())
+    return count_accepted(wire.Session(port).established(), watches, 1000, {"NoNode"})
+
+
+@dataclasses.dataclass(frozen=True)
+class Workload:
+    name: str
+    run: Callable[[int], int]
+
+
+WORKLOADS = (
+    Workload("znodes of 100 bytes", lambda port: fill(port, 100)),
+    Workload("znodes of 3 kB", lambda port: fill(port, 3000)),
+    Workload("znodes of 100 kB", lambda port: fill(port, 100_000)),
+    Workload("watches of one session", watch_missing),
+)
+
+
+def check_lock(port: int) -> None:
+    session = wire.Session(port).established()
+    steps = (wire.create("/lock", flags=4), wire.create("/lock/holder-", b"host", flags=3), wire.CLOSE)
+    if set(outcomes := list(map(session.call, steps))) - {"OK", "NodeExists"}:
+        raise CheckError(f"a full tree has refused a lock: {outcomes}")
+
+
+def check_full_ensemble(quorate: str, engine: str) -> None:
+    with contained(quorate, engine, 512 * MIB, 3) as (servers, _):
+        servers.start()
+        leader, *_, follower = servers.leader_first()
+        held = fill(leader.port, 100_000) * 100_000
+        if held < 0.7 * 512 * MIB:
+            raise CheckError(f"it holds only {held / 1e6:.0f} MB")
+        for port in servers.ports:
+            check_lock(port)
+        # The member then has a full tree of its own, and needs another one.
+        follower.kill()
+        overwrite(servers, leader.port, 2000)
+        servers.start()
+        check_lock(follower.port)
+        if "freed the old one" not in (follower.directory / "log").read_text():
+            raise CheckError("the member has needed no state transfer")
+        servers.kill()
+        servers.start()
+        check_lock(leader.port)
+
+
+def overwrite(servers: Ensemble, port: int, count: int) -> None:
+    writes = [wire.set_data(path(n), bytes(100_000)) for n in range(count)]
+
+    def write_rest() -> bool:
+        # Totem may drop the connection when it forms a new ring.
+        with contextlib.suppress(OSError):
+            del writes[: count_accepted(wire.Session(port).established(), iter(writes), 10, {"OK"})]
+        return not writes
+
+    servers.wait("the znodes of a full tree are overwritten", write_rest)
+
+
+def check_two_watches_on_each_znode(quorate: str) -> None:
+    with contained(quorate, "standalone", 512 * MIB, 1) as (servers, _):
+        servers.start()
+        port, paths = servers.ports[0], [path(n) for n in range(WATCHED)]
+        fill(port, 100, WATCHED)
+        reads = (watch(it) for it in paths for watch in (wire.watch_exists, wire.watch_children))
+        parts = (paths[at : at + 2000] for at in range(0, WATCHED, 2000))
+        for requests in (reads, (wire.set_watches(part, part) for part in parts)):
+            if (outcomes := set(wire.Session(port).established().pipeline(requests, 100))) != {"OK"}:
+                raise CheckError(f"the watches were refused: {outcomes}")
+
+
+def check_resized_container(quorate: str) -> None:
+    with contained(quorate, "standalone", 256 * MIB, 1) as (servers, (group,)):
+        servers.start()
+
+        def limit() -> int:
+            return int(servers.members[0].status()["zk_max_tree_bytes"])
+
+        small = limit()
+        group.resize(512 * MIB)
+        servers.wait("the tree's limit rises", lambda: limit() > 2 * small)
+        if (held := fill(servers.ports[0], 100_000, 3000) * 100_000) < 256 * MIB:
+            raise CheckError(f"it holds only {held / 1e6:.0f} MB")
+        group.resize(384 * MIB)
+        servers.wait("the tree's limit falls", lambda: limit() < held)
+        check_lock(servers.ports[0])
+
+
+def compare(quorate: str, only: str, systems: Sequence[str], tally: Tally) -> str:
+    rows = []
+    for mib, workload in itertools.product((256, 1024), WORKLOADS):
+        if only not in (name := f"{mib} MiB, {workload.name}"):
+            continue
+        counts = {}
+        for system in ("standalone", ZOOKEEPER):
+            with contained(quorate, system, mib * MIB, 1, ["forceSync=no"]) as (servers, _):
+                servers.start()
+                counts[system] = workload.run(servers.ports[0])
+                if system != ZOOKEEPER:
+                    servers.verify_alive()
+                    check_lock(servers.ports[0])
+        print(f"{name}: {counts}", flush=True)
+        tally.same(f"{name}: Quorate holds as much", True, counts["standalone"] >= counts[ZOOKEEPER] > 0)
+        rows.append([f"{mib} MiB", workload.name, *(f"{count:,}" for count in counts.values())])
+    checks: dict[str, Callable[[str], None]] = {
+        "two watches on each znode": check_two_watches_on_each_znode,
+        "a resized container": check_resized_container,
+    }
+    for engine in (it for it in ENGINES if it in systems):
+        checks[f"a full ensemble with {engine}"] = functools.partial(check_full_ensemble, engine=engine)
+    for name, check in checks.items():
+        if only in name:
+            try:
+                check(quorate)
+            except (CheckError, OSError) as error:
+                tally.fail(f"{name}: {error}")
+            else:
+                tally.passed += 1
+                print(f"ok   {name}", flush=True)
+    return table(["container", "workload", "Quorate", ZOOKEEPER], rows)
