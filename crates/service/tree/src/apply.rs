@@ -355,12 +355,7 @@ impl Tree {
         self.parent_cache.clear();
         self.digests.set_node_digest(node, 0);
         self.nodes.remove(node);
-        if let Some((parent_path, quota::LIMITS_NAME)) = wire::parent_and_name(path)
-            && let Some(subject) = quota::quota_target_path(parent_path)
-        {
-            self.quotas.remove(subject);
-        }
-        self.add_quota_usage(path, -(data_length as i64), -1);
+        self.track_usage(path, -(data_length as i64), -1);
         acl
     }
 
@@ -380,7 +375,7 @@ impl Tree {
         fields.mtime = header.time;
         let acl = fields.acl;
         self.recompute_digest(node, path, data, hint);
-        self.add_quota_usage(path, grown, 0);
+        self.track_usage(path, grown, 0);
         if self.is_exact
             && let Some(parent) = path.strip_suffix(quota::STATS_NAME)
             && let Some(subject) = parent.strip_suffix('/').and_then(quota::quota_target_path)

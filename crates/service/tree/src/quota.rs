@@ -1,9 +1,11 @@
 //! Quotas: which paths have one, and the text format of limits and usage.
 //!
 //! Every server updates usage itself, outside of transactions, in the data of a dedicated node.
-//! Source: ZooKeeper's `StatsTrack`.
+//! Clients may write anything to that node and to the limits. Whatever they write, the text that
+//! a server stores is short, and the cost of a write below a quota does not depend on it.
+//! Source: ZooKeeper's `StatsTrack`. Deviation: unknown fields of the usage are not kept.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fmt::Write;
 
 /// The paths that have quotas are mirrored below this node.
@@ -12,6 +14,8 @@ pub const QUOTA_ROOT: &str = "/zookeeper/quota";
 pub(crate) const LIMITS_NAME: &str = "zookeeper_limits";
 /// The name of the node that holds the usage.
 pub(crate) const STATS_NAME: &str = "zookeeper_stats";
+/// The longest text of a usage that is read, in bytes. All four fields need at most 127.
+pub(crate) const USAGE_TEXT_MAX: usize = 256;
 
 /// The limits of a subtree. -1 means no limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,35 +51,44 @@ pub struct Quota {
     pub usage: QuotaUsage,
 }
 
-/// The paths that have quotas.
+/// The paths that have quotas, with their parsed limits.
 #[derive(Default)]
 pub(crate) struct QuotaPaths {
-    paths: BTreeSet<String>,
+    paths: BTreeMap<String, QuotaLimits>,
 }
 
 impl QuotaPaths {
-    pub(crate) fn insert(&mut self, path: &str) {
-        self.paths.insert(path.to_owned());
+    /// Adds or replaces a quota. `text` is the data of its limits node.
+    pub(crate) fn insert(&mut self, path: &str, text: Option<&[u8]>) {
+        self.paths.insert(path.to_owned(), QuotaNodeData::parse(text).limits());
     }
 
     pub(crate) fn remove(&mut self, path: &str) {
         self.paths.remove(path);
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.paths.is_empty()
+    }
+
+    pub(crate) fn limits(&self, path: &str) -> Option<QuotaLimits> {
+        self.paths.get(path).copied()
+    }
+
     pub(crate) fn iter(&self) -> impl Iterator<Item = &str> {
-        self.paths.iter().map(String::as_str)
+        self.paths.keys().map(String::as_str)
     }
 
     /// The longest path in the set that is `path` or an ancestor of it.
     #[inline]
     pub(crate) fn longest_prefix(&self, path: &str) -> Option<&str> {
-        if self.paths.is_empty() { None } else { self.longest_prefix_slow(path) }
+        if self.is_empty() { None } else { self.longest_prefix_slow(path) }
     }
 
     fn longest_prefix_slow(&self, path: &str) -> Option<&str> {
         let mut prefix = path;
         while !prefix.is_empty() {
-            if let Some(found) = self.paths.get(prefix) {
+            if let Some((found, _)) = self.paths.get_key_value(prefix) {
                 return Some(found);
             }
             prefix = wire::parent_and_name(prefix)?.0;
@@ -95,67 +108,67 @@ pub(crate) fn stats_path(path: &str) -> String {
     format!("{QUOTA_ROOT}{path}/{STATS_NAME}")
 }
 
-/// The path of the node that stores the limits of `path`.
-pub(crate) fn limits_path(path: &str) -> String {
-    format!("{QUOTA_ROOT}{path}/{LIMITS_NAME}")
-}
-
-/// The text format of both limits and usage: `count=1,bytes=2`, optionally followed by more fields,
-/// such as `=;byteHardLimit=3;countHardLimit=4`.
+/// The text format of both limits and usage: `count=1,bytes=2`, optionally followed by the hard
+/// limits, as in `=;byteHardLimit=3;countHardLimit=4`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct QuotaNodeData {
     pub(crate) count: i64,
     pub(crate) bytes: i64,
-    /// All other fields, by name.
-    others: BTreeMap<String, i64>,
+    bytes_hard: Option<i64>,
+    count_hard: Option<i64>,
 }
 
 impl QuotaNodeData {
     pub(crate) const fn new(count: i64, bytes: i64) -> QuotaNodeData {
-        QuotaNodeData { count, bytes, others: BTreeMap::new() }
+        QuotaNodeData { count, bytes, bytes_hard: None, count_hard: None }
+    }
+
+    /// Parses the data of a usage node. A text beyond [`USAGE_TEXT_MAX`] is malformed.
+    pub(crate) fn parse_usage(text: Option<&[u8]>) -> QuotaNodeData {
+        QuotaNodeData::parse(text.filter(|text| text.len() <= USAGE_TEXT_MAX))
     }
 
     /// Parses the text. A missing or non-numeric value is -1. If a name is repeated, the last value
     /// wins.
-    pub(crate) fn parse(text: Option<&[u8]>) -> QuotaNodeData {
+    fn parse(text: Option<&[u8]>) -> QuotaNodeData {
         let mut parsed = QuotaNodeData::new(-1, -1);
-        let text = String::from_utf8_lossy(text.unwrap_or_default());
-        for pair in text.split([',', ';']).filter(|pair| !pair.is_empty()) {
-            let mut parts = pair.split('=');
-            let name = parts.next().unwrap_or_default();
-            let value = parts.next().and_then(|value| value.parse().ok()).unwrap_or(-1);
-            match name {
-                "count" => parsed.count = value,
-                "bytes" => parsed.bytes = value,
-                _ => {
-                    parsed.others.insert(name.to_owned(), value);
-                }
-            }
+        for pair in text.unwrap_or_default().split(|byte| matches!(byte, b',' | b';')) {
+            let mut parts = pair.split(|byte| *byte == b'=');
+            let field = match parts.next().unwrap_or_default() {
+                b"count" => &mut parsed.count,
+                b"bytes" => &mut parsed.bytes,
+                b"byteHardLimit" => parsed.bytes_hard.insert(-1),
+                b"countHardLimit" => parsed.count_hard.insert(-1),
+                _ => continue,
+            };
+            let value = parts.next().and_then(|value| str::from_utf8(value).ok()?.parse().ok());
+            *field = value.unwrap_or(-1);
         }
         parsed
     }
 
     pub(crate) fn format(&self) -> String {
         let mut text = format!("count={},bytes={}", self.count, self.bytes);
-        for (at, (name, value)) in self.others.iter().enumerate() {
-            // An extra `=` before the first additional field hides these fields from parsers that
-            // know only the old format.
-            let separator = if at == 0 { "=;" } else { ";" };
-            write!(text, "{separator}{name}={value}").expect("a string takes all");
+        // An extra `=` before the first additional field hides these fields from parsers that know
+        // only the old format.
+        let mut separator = "=;";
+        for (name, value) in
+            [("byteHardLimit", self.bytes_hard), ("countHardLimit", self.count_hard)]
+        {
+            if let Some(value) = value {
+                write!(text, "{separator}{name}={value}").expect("a string takes all");
+                separator = ";";
+            }
         }
         text
     }
 
-    fn extra_field(&self, name: &str) -> i64 {
-        self.others.get(name).copied().unwrap_or(-1)
-    }
-
-    pub(crate) fn limits(&self) -> QuotaLimits {
+    fn limits(&self) -> QuotaLimits {
         QuotaLimits {
             count: self.count,
             bytes: self.bytes,
-            count_hard: self.extra_field("countHardLimit"),
-            bytes_hard: self.extra_field("byteHardLimit"),
+            count_hard: self.count_hard.unwrap_or(-1),
+            bytes_hard: self.bytes_hard.unwrap_or(-1),
         }
     }
 
@@ -177,15 +190,15 @@ mod tests {
         let limits = QuotaLimits { count: -1, bytes: 7, count_hard: 3, bytes_hard: -1 };
         assert_eq!(mixed.limits(), limits);
         for nonsense in [&b"="[..], b"count", b"count=x", b",;,", b"\xff=\xff", b"count=1=2=3"] {
-            QuotaNodeData::parse(Some(nonsense)).format();
+            assert!(QuotaNodeData::parse(Some(nonsense)).format().ends_with(",bytes=-1"));
         }
     }
 
     #[test]
     fn deepest_prefix_by_components_wins() {
         let mut paths = QuotaPaths::default();
-        paths.insert("/a");
-        paths.insert("/a/b/c");
+        paths.insert("/a", None);
+        paths.insert("/a/b/c", None);
         assert_eq!(paths.longest_prefix("/a"), Some("/a"));
         assert_eq!(paths.longest_prefix("/a/b"), Some("/a"));
         assert_eq!(paths.longest_prefix("/a/b/c/d"), Some("/a/b/c"));

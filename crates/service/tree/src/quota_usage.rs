@@ -22,7 +22,7 @@ impl Tree {
         if let Some(subject) = quota::quota_target_path(parent) {
             match name {
                 quota::LIMITS_NAME => {
-                    self.quotas.insert(subject);
+                    self.quotas.insert(subject, data);
                     if self.is_exact {
                         self.recount_quota(subject);
                     }
@@ -31,7 +31,7 @@ impl Tree {
                 _ => {}
             }
         }
-        self.add_quota_usage(path, data_size(data) as i64, 1);
+        self.track_usage(path, data_size(data) as i64, 1);
     }
 
     /// Recomputes the usage of `subject` and stores it, if its usage node exists.
@@ -47,20 +47,63 @@ impl Tree {
         self.replace_data(stats, Some(QuotaNodeData::new(count, bytes).format().as_bytes()));
     }
 
-    /// Adds to the usage of the quota that `path` falls under.
+    /// Updates the quotas after the node at `path` has changed. Its data has grown by `bytes`, and
+    /// `count` is 1 if it was created and -1 if it was deleted.
     #[inline]
-    pub(crate) fn add_quota_usage(&mut self, path: &str, bytes: i64, count: i64) {
-        if let Some(subject) = self.quotas.longest_prefix(path) {
-            self.add_usage(&quota::stats_path(subject), bytes, count);
+    pub(crate) fn track_usage(&mut self, path: &str, bytes: i64, count: i64) {
+        if !self.quotas.is_empty() {
+            self.update_quotas(path, bytes, count);
         }
     }
 
     #[cold]
-    fn add_usage(&mut self, stats_path: &str, bytes: i64, count: i64) {
-        let Some(stats) = self.nodes.find(stats_path) else { return };
-        let mut text = QuotaNodeData::parse(self.nodes.blob(stats).data);
+    fn update_quotas(&mut self, path: &str, bytes: i64, count: i64) {
+        if let Some((parent, quota::LIMITS_NAME)) = wire::parent_and_name(path)
+            && let Some(subject) = quota::quota_target_path(parent)
+            && self.quotas.limits(subject).is_some()
+        {
+            match self.nodes.find(path) {
+                Some(limits) => self.quotas.insert(subject, self.nodes.blob(limits).data),
+                None => self.quotas.remove(subject),
+            }
+        }
+        if let Some(subject) = self.quotas.longest_prefix(path)
+            && let Some(stats) = self.nodes.find(&quota::stats_path(subject))
+        {
+            self.add_usage(stats, bytes, count);
+        }
+    }
+
+    fn add_usage(&mut self, stats: u32, bytes: i64, count: i64) {
+        let mut text = QuotaNodeData::parse_usage(self.nodes.blob(stats).data);
         text.count = text.count.wrapping_add(count);
         text.bytes = text.bytes.wrapping_add(bytes);
         self.replace_data(stats, Some(text.format().as_bytes()));
+    }
+
+    /// Finds the paths that have quotas in a restored tree, and recomputes their usage.
+    ///
+    /// A malformed usage is recomputed even if its quota has been deleted. Release 1.0 could
+    /// enlarge it beyond what another member accepts in a snapshot.
+    pub(crate) fn restore_quotas(&mut self) {
+        let Some(top) = self.nodes.find(quota::QUOTA_ROOT) else { return };
+        let mut subjects = Vec::new();
+        for node in self.nodes.subtree(top) {
+            let (name, data) = (self.nodes.name(node), self.nodes.blob(node).data);
+            let is_limits = name == quota::LIMITS_NAME && self.nodes.first_child(node).is_none();
+            let is_too_long = data.is_some_and(|text| text.len() > quota::USAGE_TEXT_MAX);
+            if is_limits || (name == quota::STATS_NAME && is_too_long) {
+                let mut parent = String::new();
+                self.nodes.push_path(self.nodes.record(node).parent, &mut parent);
+                let Some(subject) = quota::quota_target_path(&parent) else { continue };
+                if is_limits {
+                    self.quotas.insert(subject, data);
+                }
+                subjects.push(subject.to_owned());
+            }
+        }
+        for subject in subjects {
+            self.recount_quota(&subject);
+        }
     }
 }

@@ -11,7 +11,7 @@ use crate::reserve::PrefaultedMemory;
 use crate::settings::SETTINGS_ACL_ID;
 use crate::tree::{Config, NodeHandle, Tree, data_size};
 use crate::unindexed::{DuplicateNode, UnindexedNodes};
-use crate::{CONFIG_PATH, acl_cache, index, quota};
+use crate::{CONFIG_PATH, acl_cache, index};
 use base::{SessionId, Zxid};
 use rustc_hash::FxHashMap;
 use wire::{Acl, AuthId, NodeRecord, OPEN_ACL_ID};
@@ -214,26 +214,6 @@ impl TreeBuilder {
                 let nobody = Acl { perms: 0, id: AuthId::new("world", "anyone") };
                 self.tree.acls.intern_list(vec![nobody])
             }
-        }
-    }
-}
-
-impl Tree {
-    /// Finds the paths that have quotas, and recomputes their usage.
-    fn restore_quotas(&mut self) {
-        let Some(top) = self.nodes.find(quota::QUOTA_ROOT) else { return };
-        let mut subjects = Vec::new();
-        for node in self.nodes.subtree(top) {
-            if self.nodes.name(node) == quota::LIMITS_NAME && self.nodes.first_child(node).is_none()
-            {
-                let mut path = String::new();
-                self.nodes.push_path(self.nodes.record(node).parent, &mut path);
-                subjects.extend(quota::quota_target_path(&path).map(str::to_owned));
-            }
-        }
-        for subject in subjects {
-            self.recount_quota(&subject);
-            self.quotas.insert(&subject);
         }
     }
 }

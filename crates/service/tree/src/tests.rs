@@ -2,6 +2,7 @@
 
 mod listings;
 mod model;
+mod quotas;
 mod random;
 mod snapshot;
 

@@ -351,12 +351,12 @@ impl Tree {
     #[must_use]
     pub fn quota(&self, path: &str) -> Option<Quota> {
         let path = self.quotas.longest_prefix(path)?;
-        self.nodes.find(&quota::stats_path(path)).map(|_| self.quota_of(path))
+        self.nodes.find(&quota::stats_path(path)).and_then(|_| self.quota_of(path))
     }
 
     /// All quotas, by path.
     pub fn quotas(&self) -> impl Iterator<Item = Quota> {
-        self.quotas.iter().map(|path| self.quota_of(path))
+        self.quotas.iter().filter_map(|path| self.quota_of(path))
     }
 
     /// The number of nodes. As in ZooKeeper, the root counts twice.
@@ -388,14 +388,11 @@ impl Tree {
         paths
     }
 
-    fn quota_of(&self, path: &str) -> Quota {
-        let text = |path: String| {
-            let data = self.nodes.find(&path).and_then(|node| self.nodes.blob(node).data);
-            QuotaNodeData::parse(data)
-        };
-        let limits = text(quota::limits_path(path)).limits();
-        let usage = text(quota::stats_path(path)).usage();
-        Quota { path: path.to_owned(), limits, usage }
+    fn quota_of(&self, path: &str) -> Option<Quota> {
+        let stats = self.nodes.find(&quota::stats_path(path));
+        let text = stats.and_then(|node| self.nodes.blob(node).data);
+        let usage = QuotaNodeData::parse_usage(text).usage();
+        Some(Quota { path: path.to_owned(), limits: self.quotas.limits(path)?, usage })
     }
 
     /// Recomputes a node's digest from its path, data and stat. The caller passes in the path and

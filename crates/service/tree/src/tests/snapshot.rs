@@ -172,6 +172,19 @@ fn quotas_are_rebuilt_from_the_nodes() {
     assert_eq!(tree.quotas().map(|quota| quota.path).collect::<Vec<_>>(), ["/a"]);
 }
 
+#[test]
+fn an_enlarged_usage_is_recounted_even_without_its_quota() {
+    let mut builder = TreeBuilder::new(Config::default());
+    for path in ["", "/a", "/zookeeper", "/zookeeper/quota", "/zookeeper/quota/a"] {
+        builder.node(&node(path, -1)).unwrap();
+    }
+    let (stats, enlarged) = ("/zookeeper/quota/a/zookeeper_stats", "\u{fffd}".repeat(750_000));
+    builder.node(&NodeRecord { data: Some(enlarged.as_bytes()), ..node(stats, -1) }).unwrap();
+    let tree = builder.finish(Zxid(3)).unwrap();
+    assert_eq!(text(&tree, stats), "count=1,bytes=1");
+    assert_eq!(tree.quotas().count(), 0);
+}
+
 /// If every member executes requests, all members must agree on which requests exceed a quota,
 /// regardless of when each member last restored its tree.
 #[test]
