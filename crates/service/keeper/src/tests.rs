@@ -4,6 +4,7 @@
 mod admission;
 mod audit;
 mod connection_limits;
+mod enlargement;
 mod ensemble;
 mod harness;
 mod identities;

@@ -18,7 +18,7 @@ use super::engine_requests::EngineRequests;
 use super::inflight::InflightRequests;
 use super::local_sessions::LocalWriteAction;
 use super::operator_events::OperatorEventLimiter;
-use super::reconfig_check::checked_reconfig;
+use super::reconfig_check::{check_size, checked_reconfig};
 use super::session_activity::SessionActivity;
 use super::{ConnectionAction, KeeperState, PrepareContext, ReplyTarget, timeout_ms};
 use crate::RecordedSettings;
@@ -340,8 +340,12 @@ impl ActiveReplica {
         }
         // Include the membership as this member knows it. Until the first reconfiguration is in the
         // log, the membership exists only in each member's own configuration file.
-        let members =
-            (context.members)().map(|reconfig_context| reconfig_context.last_seen.to_string());
+        let members = (context.members)().map(|reconfig_context| reconfig_context.last_seen);
+        if let Err(violation) = check_size(state, members.as_ref(), body) {
+            state.events.push(violation.limit.exceeded_event(self.admission.limits(), write));
+            return self.inflight.queue_limit_error(origin, violation);
+        }
+        let members = members.as_ref().map(ToString::to_string);
         self.propose(state, &head, context, batch, |out| {
             put_buffer(out, members.as_deref().map(str::as_bytes));
             out.extend_from_slice(body);

@@ -6,7 +6,9 @@
 //! error in request order and the audit log records the attempt. Older releases do not know that
 //! operation number, so they reject the request too.
 
+use super::KeeperState;
 use super::effective_settings::EffectiveSettings;
+use crate::admission::{LimitViolation, WriteLimitKind};
 use crate::prepare::{added_second_voter, next_members};
 use base::NodeId;
 use broadcast::ItemBytes;
@@ -31,6 +33,26 @@ pub(super) fn checked_reconfig(settings: &EffectiveSettings, item: &ItemBytes) -
     marked.into()
 }
 
+/// Refuses a request whose configuration would not fit in a transaction, as a primary does. The
+/// text can be far longer than the request: it includes the `known` members, and each byte that is
+/// not UTF-8 becomes three. A member that needs a snapshot would not accept such a znode.
+#[cold]
+pub(super) fn check_size(
+    state: &KeeperState,
+    known: Option<&Membership>,
+    body: &[u8],
+) -> Result<(), LimitViolation> {
+    let next = known.and_then(|known| {
+        let request = ReconfigRequest::decode(&mut Reader::new(body)).ok()?;
+        next_members(&request, known, &state.in_force.config.membership).ok()
+    });
+    let size = next.map_or(0, |next| next.to_string().len());
+    if size + TXN_OVERHEAD > state.write_limits.transaction_bytes {
+        return Err(LimitViolation { limit: WriteLimitKind::Transaction, in_multi: None });
+    }
+    Ok(())
+}
+
 /// The operation number for a request whose new configuration has no quorum among the members of
 /// the view. `None` if it has one, if the members are unknown, or if the request is invalid;
 /// executing an invalid request reports the error.
@@ -48,3 +70,6 @@ fn no_quorum_op(settings: &EffectiveSettings, body: &[u8]) -> Option<i32> {
         Some(OrderedRequest::RECONFIG_WITHOUT_QUORUM)
     }
 }
+
+/// The most that a transaction has besides the text: its header, path, digest and a longer version.
+const TXN_OVERHEAD: usize = 128;

@@ -33,7 +33,7 @@ impl Ring {
     }
 
     /// Three members, the first of which is responsible for expiry.
-    fn with(change: impl Fn(&mut Config)) -> Ring {
+    pub(super) fn with(change: impl Fn(&mut Config)) -> Ring {
         let members = (1..=3).map(|id| Fixture::member(id, &change)).collect();
         let mut ring = Ring { members, order: Vec::new() };
         ring.begin_view();
