@@ -4,7 +4,7 @@
 //! Readers must tolerate unknown and missing fields, because members may run different releases.
 
 use serde::{Deserialize, Serialize};
-use std::cmp::Reverse;
+use std::cmp::{Reverse, max_by_key};
 
 /// The report of one member, or the sum of several reports.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -23,6 +23,8 @@ pub struct TopUsageReport {
     pub identities: Vec<TopUsageRow>,
     /// By subtree: a row includes all znodes below its path.
     pub paths: Vec<TopUsageRow>,
+    /// By session and subtree, for writes only, including those that fail.
+    pub writers: Vec<TopUsageRow>,
     /// The rate limits that operators have set.
     pub rate_limits: Vec<RateLimit>,
 }
@@ -34,6 +36,15 @@ pub struct TopUsageRow {
     /// The session, address, identity or path. Clients choose some of these: see
     /// [`escape_unprintable`].
     pub name: String,
+    /// In [`TopUsageReport::writers`], the subtree in which the session writes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub path: Option<String>,
+    /// The estimated effort per second, where a small read is 1. Each operation of a multi counts.
+    #[serde(rename = "work_per_second")]
+    pub work: u64,
+    /// The bytes of paths and data that writes add per second, less those that they remove.
+    #[serde(rename = "growth_bytes_per_second")]
+    pub growth: i64,
     /// Requests per second, including pings.
     #[serde(rename = "requests_per_second")]
     pub requests: u64,
@@ -73,6 +84,10 @@ pub struct RateLimit {
 /// A column by which rows can be ranked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TopSortColumn {
+    /// [`TopUsageRow::work`].
+    Work,
+    /// [`TopUsageRow::growth`]. A row that shrinks counts as zero.
+    Growth,
     /// [`TopUsageRow::requests`].
     Requests,
     /// [`TopUsageRow::bytes`].
@@ -87,7 +102,9 @@ pub enum TopSortColumn {
 
 impl TopSortColumn {
     /// Every measure.
-    pub const ALL: [TopSortColumn; 5] = [
+    pub const ALL: [TopSortColumn; 7] = [
+        TopSortColumn::Work,
+        TopSortColumn::Growth,
         TopSortColumn::Requests,
         TopSortColumn::Bytes,
         TopSortColumn::Watches,
@@ -99,11 +116,24 @@ impl TopSortColumn {
     #[must_use]
     pub fn value_in(self, row: &TopUsageRow) -> u64 {
         match self {
+            TopSortColumn::Work => row.work,
+            TopSortColumn::Growth => row.growth.try_into().unwrap_or(0),
             TopSortColumn::Requests => row.requests,
             TopSortColumn::Bytes => row.bytes,
             TopSortColumn::Watches => row.watches,
             TopSortColumn::Ephemerals => row.ephemerals,
             TopSortColumn::Stored => row.stored_bytes,
+        }
+    }
+
+    /// The closest column that [`TopUsageReport::writers`] have.
+    fn for_writers(self) -> TopSortColumn {
+        match self {
+            TopSortColumn::Work | TopSortColumn::Requests | TopSortColumn::Bytes => self,
+            TopSortColumn::Watches => TopSortColumn::Work,
+            TopSortColumn::Growth | TopSortColumn::Ephemerals | TopSortColumn::Stored => {
+                TopSortColumn::Growth
+            }
         }
     }
 }
@@ -112,8 +142,9 @@ impl TopUsageReport {
     /// Adds the report of a member.
     pub fn add_member_report(&mut self, member: &str, mut report: TopUsageReport) {
         let here = || Some(member.to_owned());
-        for session in report.sessions.iter_mut().filter(|row| row.address.is_some()) {
-            session.member = here();
+        for row in report.tables().into_iter().flatten() {
+            row.member = row.address.as_ref().and_then(|_| here());
+            row.work = row.work.max(row.requests); // release 1.0 reports only requests
         }
         self.interval_ms = self.interval_ms.max(report.interval_ms);
         self.is_scanning |= report.is_scanning;
@@ -121,53 +152,72 @@ impl TopUsageReport {
         // it reports only the znodes of its own clients.
         merge_rows(&mut self.sessions, report.sessions, TopUsageRow::merge_replica_row);
         merge_rows(&mut self.paths, report.paths, TopUsageRow::merge_replica_row);
+        merge_rows(&mut self.writers, report.writers, TopUsageRow::merge_replica_row);
         merge_rows(&mut self.addresses, report.addresses, TopUsageRow::add);
         merge_rows(&mut self.identities, report.identities, TopUsageRow::add);
         let limits = report.rate_limits.into_iter();
         self.rate_limits.extend(limits.map(|limit| RateLimit { member: here(), ..limit }));
     }
 
-    /// Sorts each table by a measure, highest first. Rows that are zero in it follow by size.
+    /// Sorts each table by a measure, highest first. Rows that are zero in it follow by size, and
+    /// then by work.
+    ///
+    /// A client's stored bytes omit its persistent znodes. So that the client that fills the tree
+    /// still comes first, they are ranked together with a minute of its growth.
     pub fn sort_by_column(&mut self, by: TopSortColumn) {
-        for rows in self.tables() {
-            rows.sort_by_key(|row| {
-                // Among equal rows, the deepest path is the most precise answer.
-                let depth = || row.name.trim_end_matches('/').matches('/').count() as u64;
-                Reverse((
-                    by.value_in(row),
-                    if by.value_in(row) > 0 { depth() } else { row.stored_bytes },
-                ))
-            });
+        let of_client = |row: &TopUsageRow| {
+            let seconds = if by == TopSortColumn::Stored { 60 } else { 0 };
+            let growth = TopSortColumn::Growth.value_in(row).saturating_mul(seconds);
+            by.value_in(row).saturating_add(growth)
+        };
+        for rows in [&mut self.sessions, &mut self.addresses, &mut self.identities] {
+            sort_rows(rows, of_client);
+        }
+        sort_rows(&mut self.paths, |row| by.value_in(row));
+        sort_rows(&mut self.writers, |row| by.for_writers().value_in(row));
+    }
+
+    /// Omits each path for which one path below it explains nine tenths of a measure. Among the
+    /// writers, that applies to the paths of each session.
+    pub fn omit_ancestors(&mut self, by: TopSortColumn) {
+        omit_ancestors(&mut self.paths, by, TopSortColumn::Stored);
+        omit_ancestors(&mut self.writers, by.for_writers(), TopSortColumn::Work);
+    }
+
+    /// Keeps only the paths and writers at or below `top`.
+    pub fn retain_subtree(&mut self, top: &str) {
+        for rows in [&mut self.paths, &mut self.writers] {
+            rows.retain(|row| row.subtree() == top || is_below(row.subtree(), top));
         }
     }
 
-    /// Omits each path for which one path below it explains nine tenths of a measure.
-    pub fn omit_ancestors(&mut self, by: TopSortColumn) {
-        let all = self.paths.clone();
-        self.paths.retain(|row| {
-            let by = if by.value_in(row) > 0 { by } else { TopSortColumn::Stored };
-            let most = by.value_in(row) - by.value_in(row) / 10;
-            !all.iter().any(|other| by.value_in(other) >= most && is_below(&other.name, &row.name))
-        });
-    }
-
-    /// The sessions, addresses, identities and paths.
-    pub fn tables(&mut self) -> [&mut Vec<TopUsageRow>; 4] {
-        [&mut self.sessions, &mut self.addresses, &mut self.identities, &mut self.paths]
+    /// The sessions, addresses, identities, paths and writers.
+    pub fn tables(&mut self) -> [&mut Vec<TopUsageRow>; 5] {
+        let TopUsageReport { sessions, addresses, identities, paths, writers, .. } = self;
+        [sessions, addresses, identities, paths, writers]
     }
 }
 
 impl TopUsageRow {
+    /// The path of a row of paths or writers.
+    #[must_use]
+    pub fn subtree(&self) -> &str {
+        self.path.as_ref().unwrap_or(&self.name)
+    }
+
     /// Adds all values of another row.
     pub fn add(&mut self, other: &TopUsageRow) {
         let ephemerals = self.ephemerals.saturating_add(other.ephemerals);
         let stored_bytes = self.stored_bytes.saturating_add(other.stored_bytes);
+        let growth = self.growth.saturating_add(other.growth);
         self.merge_replica_row(other);
-        (self.ephemerals, self.stored_bytes) = (ephemerals, stored_bytes);
+        (self.ephemerals, self.stored_bytes, self.growth) = (ephemerals, stored_bytes, growth);
     }
 
     /// Adds a row that counts the same znodes as this row.
     fn merge_replica_row(&mut self, other: &TopUsageRow) {
+        self.growth = max_by_key(self.growth, other.growth, |growth| growth.unsigned_abs());
+        self.work = self.work.saturating_add(other.work);
         self.requests = self.requests.saturating_add(other.requests);
         self.bytes = self.bytes.saturating_add(other.bytes);
         self.watches = self.watches.saturating_add(other.watches);
@@ -200,11 +250,32 @@ fn merge_rows(
     add: fn(&mut TopUsageRow, &TopUsageRow),
 ) {
     for other in others {
-        match rows.iter_mut().find(|row| row.name == other.name) {
+        match rows.iter_mut().find(|row| row.name == other.name && row.path == other.path) {
             Some(row) => add(row, &other),
             None => rows.push(other),
         }
     }
+}
+
+fn sort_rows(rows: &mut [TopUsageRow], value: impl Fn(&TopUsageRow) -> u64) {
+    rows.sort_by_key(|row| {
+        // Among equal rows, the deepest path is the most precise answer.
+        let depth = || row.subtree().trim_end_matches('/').matches('/').count() as u64;
+        Reverse((value(row), if value(row) > 0 { depth() } else { row.stored_bytes }, row.work))
+    });
+}
+
+/// A row that is zero in `by` is compared in `otherwise`.
+fn omit_ancestors(rows: &mut Vec<TopUsageRow>, by: TopSortColumn, otherwise: TopSortColumn) {
+    let all = rows.clone();
+    rows.retain(|row| {
+        let by = if by.value_in(row) > 0 { by } else { otherwise };
+        let most = by.value_in(row) - by.value_in(row) / 10;
+        let mut comparable =
+            all.iter().filter(|other| row.path.is_none() || other.name == row.name);
+        !comparable
+            .any(|other| by.value_in(other) >= most && is_below(other.subtree(), row.subtree()))
+    });
 }
 
 fn is_below(path: &str, ancestor: &str) -> bool {
@@ -217,7 +288,8 @@ mod tests {
     use super::{TopSortColumn, TopUsageReport, TopUsageRow, escape_unprintable};
 
     fn row(name: &str, requests: u64, ephemerals: u64) -> TopUsageRow {
-        TopUsageRow { name: name.to_owned(), requests, ephemerals, ..TopUsageRow::default() }
+        let (name, work, growth) = (name.to_owned(), requests, ephemerals.cast_signed());
+        TopUsageRow { name, work, growth, requests, ephemerals, ..TopUsageRow::default() }
     }
 
     #[test]
@@ -247,6 +319,29 @@ mod tests {
         top.sort_by_column(TopSortColumn::Requests);
         let names = Vec::from_iter(top.paths.iter().map(|row| row.name.as_str()));
         assert_eq!(names, ["/", "/a/b", "/ab", "/ab/c"]);
+    }
+
+    #[test]
+    fn each_writer_is_shown_at_its_deepest_path() {
+        let writer = |(session, path, work): (&str, &str, u64)| TopUsageRow {
+            path: Some(path.to_owned()),
+            ..row(session, work, 0)
+        };
+        let writers = [("1", "/a", 9), ("2", "/a", 50), ("2", "/a/b", 50), ("3", "/ab", 99)];
+        let mut top =
+            TopUsageReport { writers: writers.map(writer).into(), ..TopUsageReport::default() };
+        top.retain_subtree("/a");
+        top.omit_ancestors(TopSortColumn::Stored);
+        top.sort_by_column(TopSortColumn::Stored);
+        assert_eq!(top.writers, [writers[2], writers[0]].map(writer));
+    }
+
+    #[test]
+    fn a_member_of_release_1_0_is_ranked_by_its_requests() {
+        let old = TopUsageRow { work: 0, ..row("a", 7, 0) };
+        let mut sum = TopUsageReport::default();
+        sum.add_member_report("old", TopUsageReport { sessions: vec![old], ..sum.clone() });
+        assert_eq!(sum.sessions, [row("a", 7, 0)]);
     }
 
     #[test]

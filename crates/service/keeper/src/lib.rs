@@ -48,6 +48,7 @@ pub use connection::{
     AccessMode, AfterReply, Connection, ConnectionContext, ConnectionCounters, ConnectionLimitKind,
     ConnectionLimits, LatencySummary, OUTBOX_MAX_BYTES, OUTBOX_PAUSE_BYTES, ReplyHeaderFields,
     Stats, TURN_WORK, WatchTableAccess, estimate_result_size, free_spare_capacity,
+    multi_operations,
 };
 pub use deprecated::*;
 pub use frames::{Frame, FrameDecoder, FrameLengthError};

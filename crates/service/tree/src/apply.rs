@@ -94,12 +94,13 @@ impl Tree {
         if self.ephemeral_usage(session).count == 0 {
             return;
         }
+        let header = TxnHeader { client_id: session.0, cxid: 0, zxid: zxid.0, time: 0, op: 0 };
         let paths: Vec<String> = self.ephemerals(session).collect();
         for path in paths {
             if let Some(node) = self.nodes.find(&path) {
                 self.save_before_implicit_delete(node);
             }
-            self.apply_delete(&path, zxid.0, None, on_change).ok(); // the index guarantees it exists
+            self.apply_delete(&header, &path, None, on_change).ok(); // the index says it exists
         }
     }
 
@@ -183,10 +184,7 @@ impl Tree {
             }
             Txn::Delete { path, .. } => {
                 let hint = (hint.next(), hint.next());
-                op_result(
-                    op,
-                    self.apply_delete(path, header.zxid, hint.0, on_change).map(|()| None),
-                )
+                op_result(op, self.apply_delete(header, path, hint.0, on_change).map(|()| None))
             }
             Txn::SetData { path, data, version, .. } => {
                 let set =
@@ -248,7 +246,7 @@ impl Tree {
             ..StatPersisted::default()
         };
         let node = self.insert_under_parent((parent, name), path, create.data, acl, &stat, hint.1);
-        self.update_quota_after_create(path, parent_path, name, create.data);
+        self.update_quota_after_create(header, path, parent_path, name, create.data);
         self.report_change(EventType::NodeCreated, path, acl, on_change);
         let parent_acl = self.nodes.record(parent).acl;
         self.report_change(EventType::NodeChildrenChanged, parent_path, parent_acl, on_change);
@@ -290,8 +288,8 @@ impl Tree {
 
     fn apply_delete(
         &mut self,
+        header: &TxnHeader,
         path: &str,
-        zxid: i64,
         hint: Option<PreparedNodeHint>,
         on_change: &mut impl FnMut(NodeChangeEvent<'_>),
     ) -> Result<(), ErrorCode> {
@@ -302,17 +300,17 @@ impl Tree {
         let parent = self.find_parent_hinted(parent_path, hint).ok_or(ErrorCode::NoNode)?;
         // Update the parent before looking for the node. The node may be missing from a fuzzy
         // snapshot, because it was deleted while the snapshot was being taken.
-        if zxid > self.nodes.stat(parent).pzxid {
+        if header.zxid > self.nodes.stat(parent).pzxid {
             self.save_for_exact_walks(parent);
             self.ensure_parent_record(parent, parent_path);
             if let Some(record) = self.nodes.parent_record_mut(parent) {
-                record.pzxid = zxid;
+                record.pzxid = header.zxid;
             }
             self.recompute_stat_digest(parent, parent_path, hint);
         }
         let node = self.nodes.child(parent, name).ok_or(ErrorCode::NoNode)?;
-        self.remove_descendants(node);
-        let acl = self.remove_leaf(node, path);
+        self.remove_descendants(header, node);
+        let acl = self.remove_leaf(header, node, path);
         self.report_change(EventType::NodeDeleted, path, acl, on_change);
         self.acls.release(acl);
         let parent_acl = self.nodes.record(parent).acl;
@@ -323,7 +321,7 @@ impl Tree {
     /// Removes all descendants of a node that is being deleted. Such a node has descendants only
     /// during replay onto a fuzzy snapshot. They were created by transactions that come after the
     /// delete, so the replay will create them again.
-    fn remove_descendants(&mut self, top: u32) {
+    fn remove_descendants(&mut self, header: &TxnHeader, top: u32) {
         while let Some(child) = self.nodes.first_child(top) {
             let mut leaf = child;
             while let Some(child) = self.nodes.first_child(leaf) {
@@ -333,7 +331,7 @@ impl Tree {
             let mut path = self.path(NodeHandle(leaf));
             while leaf != top && self.nodes.first_child(leaf).is_none() {
                 let parent = self.nodes.record(leaf).parent;
-                let acl = self.remove_leaf(leaf, &path);
+                let acl = self.remove_leaf(header, leaf, &path);
                 self.acls.release(acl);
                 path.truncate(path.rfind('/').unwrap_or(0));
                 leaf = parent;
@@ -343,7 +341,7 @@ impl Tree {
 
     /// Removes a leaf from the tree and all indexes. Returns its ACL slot, whose reference the
     /// caller must release.
-    fn remove_leaf(&mut self, node: u32, path: &str) -> u32 {
+    fn remove_leaf(&mut self, header: &TxnHeader, node: u32, path: &str) -> u32 {
         self.save_for_exact_walks(node);
         let acl = self.nodes.record(node).acl;
         let kind = self.owner_kind(node);
@@ -355,7 +353,7 @@ impl Tree {
         self.parent_cache.clear();
         self.digests.set_node_digest(node, 0);
         self.nodes.remove(node);
-        self.track_usage(path, -(data_length as i64), -1);
+        self.track_usage(header, path, -(data_length as i64), -1);
         acl
     }
 
@@ -375,7 +373,7 @@ impl Tree {
         fields.mtime = header.time;
         let acl = fields.acl;
         self.recompute_digest(node, path, data, hint);
-        self.track_usage(path, grown, 0);
+        self.track_usage(header, path, grown, 0);
         if self.is_exact
             && let Some(parent) = path.strip_suffix(quota::STATS_NAME)
             && let Some(subject) = parent.strip_suffix('/').and_then(quota::quota_target_path)
@@ -415,7 +413,7 @@ impl Tree {
         }
         for path in listed() {
             // During replay the node may already be deleted.
-            self.apply_delete(&path, header.zxid, None, on_change).ok();
+            self.apply_delete(header, &path, None, on_change).ok();
         }
         self.kill_session(session, zxid, on_change);
     }

@@ -25,6 +25,7 @@ mod copy_on_write;
 mod deprecated;
 mod digest;
 mod divergence;
+mod growth;
 mod index;
 mod insert;
 mod listings;
@@ -52,6 +53,9 @@ pub use auto_delete::{ContainerReapRules, REAPABLE_MAX};
 pub use change::{ApplyOutcome, DigestMismatch, NodeChangeEvent, OpResult, TxnResults};
 pub use deprecated::*;
 pub use digest::{PartialNodeDigest, digest_of};
+pub use growth::{
+    GrowthTally, SUBTREE_DEPTH_MAX, SUBTREE_PATH_MAX, containing_subtrees, parent_path,
+};
 pub use memory::{EphemeralUsage, NODE_MEMORY, acl_memory};
 pub use partial_backup::PartialBackupMarker;
 pub use quota::{QUOTA_ROOT, Quota, QuotaLimits, QuotaUsage};

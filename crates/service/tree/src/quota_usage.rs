@@ -2,6 +2,8 @@
 
 use crate::quota::{self, QuotaNodeData};
 use crate::tree::{NodeHandle, Tree, data_size};
+use base::SessionId;
+use wire::TxnHeader;
 
 impl Tree {
     /// The top of the subtree that the tree may count anew when the node at `path` is written.
@@ -14,6 +16,7 @@ impl Tree {
 
     pub(crate) fn update_quota_after_create(
         &mut self,
+        header: &TxnHeader,
         path: &str,
         parent: &str,
         name: &str,
@@ -23,6 +26,7 @@ impl Tree {
             match name {
                 quota::LIMITS_NAME => {
                     self.quotas.insert(subject, data);
+                    self.update_usage_tracking();
                     if self.is_exact {
                         self.recount_quota(subject);
                     }
@@ -31,7 +35,7 @@ impl Tree {
                 _ => {}
             }
         }
-        self.track_usage(path, data_size(data) as i64, 1);
+        self.track_usage(header, path, data_size(data) as i64, 1);
     }
 
     /// Recomputes the usage of `subject` and stores it, if its usage node exists.
@@ -47,17 +51,24 @@ impl Tree {
         self.replace_data(stats, Some(QuotaNodeData::new(count, bytes).format().as_bytes()));
     }
 
-    /// Updates the quotas after the node at `path` has changed. Its data has grown by `bytes`, and
-    /// `count` is 1 if it was created and -1 if it was deleted.
+    /// Updates the quotas and the tally of growth after the node at `path` has changed. Its data
+    /// has grown by `bytes`, and `count` is 1 if it was created and -1 if it was deleted.
     #[inline]
-    pub(crate) fn track_usage(&mut self, path: &str, bytes: i64, count: i64) {
-        if !self.quotas.is_empty() {
-            self.update_quotas(path, bytes, count);
+    pub(crate) fn track_usage(&mut self, header: &TxnHeader, path: &str, bytes: i64, count: i64) {
+        if self.tracks_usage {
+            self.record_usage(SessionId(header.client_id), path, bytes, count);
         }
     }
 
+    pub(crate) fn update_usage_tracking(&mut self) {
+        self.tracks_usage = !self.quotas.is_empty() || self.growth.is_some();
+    }
+
     #[cold]
-    fn update_quotas(&mut self, path: &str, bytes: i64, count: i64) {
+    fn record_usage(&mut self, session: SessionId, path: &str, bytes: i64, count: i64) {
+        if let Some(tally) = &mut self.growth {
+            tally.record(session, path, bytes, count);
+        }
         if let Some((parent, quota::LIMITS_NAME)) = wire::parent_and_name(path)
             && let Some(subject) = quota::quota_target_path(parent)
             && self.quotas.limits(subject).is_some()
@@ -66,6 +77,7 @@ impl Tree {
                 Some(limits) => self.quotas.insert(subject, self.nodes.blob(limits).data),
                 None => self.quotas.remove(subject),
             }
+            self.update_usage_tracking();
         }
         if let Some(subject) = self.quotas.longest_prefix(path)
             && let Some(stats) = self.nodes.find(&quota::stats_path(subject))
@@ -105,5 +117,6 @@ impl Tree {
         for subject in subjects {
             self.recount_quota(&subject);
         }
+        self.update_usage_tracking();
     }
 }

@@ -39,6 +39,9 @@ pub struct Tree {
     pub(crate) acls: AclCache,
     pub(crate) owned: AutoDeleteIndexes,
     pub(crate) quotas: QuotaPaths,
+    pub(crate) growth: Option<Box<crate::GrowthTally>>,
+    /// Whether there are `quotas` or `growth`, so that a write tests only this field.
+    pub(crate) tracks_usage: bool,
     pub(crate) sessions: BTreeMap<SessionId, i32>,
     pub(crate) settings: Vec<String>,
     pub(crate) partial: Option<Box<crate::PartialBackupMarker>>,
@@ -96,6 +99,8 @@ impl Tree {
             acls: AclCache::new(),
             owned: AutoDeleteIndexes::default(),
             quotas: QuotaPaths::default(),
+            growth: None,
+            tracks_usage: false,
             sessions: BTreeMap::new(),
             settings: Vec::new(),
             partial: None,

@@ -625,7 +625,7 @@ export type TopUsageRequest = { by: UsageColumn, };
 /**
  * A column of [`UsageRow`].
  */
-export type UsageColumn = "requests" | "bytes" | "watches" | "ephemerals" | "stored";
+export type UsageColumn = "work" | "growth" | "requests" | "bytes" | "watches" | "ephemerals" | "stored";
 
 /**
  * The heaviest users of all members, up to 10 of each kind.
@@ -635,7 +635,11 @@ export type TopUsage = { sessions: Array<UsageRow>, addresses: Array<UsageRow>, 
  * Each row includes all znodes below its path. Paths are omitted if the user may not read
  * their parent.
  */
-paths: Array<UsageRow>, rateLimits: Array<RateLimit>,
+paths: Array<UsageRow>,
+/**
+ * The sessions that write most, each with a subtree. Hidden like `paths`.
+ */
+writers: Array<UsageRow>, rateLimits: Array<RateLimit>,
 /**
  * The members that have sent no report, each with the reason.
  */
@@ -646,6 +650,10 @@ problems: Array<string>, hints: Array<string>, };
  */
 export type UsageRow = { name: string,
 /**
+ * The subtree in which a writer writes.
+ */
+path: string | null,
+/**
  * The address of a session's client.
  */
 client: string | null,
@@ -653,6 +661,14 @@ client: string | null,
  * The member that a session's client is connected to.
  */
 server: string | null,
+/**
+ * Work per second, where a small read is 1.
+ */
+work: number,
+/**
+ * The net growth of paths and data, in bytes per second.
+ */
+growth: number,
 /**
  * Requests per second.
  */

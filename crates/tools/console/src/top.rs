@@ -23,14 +23,17 @@ pub(crate) async fn top_usage(
     }
     top.omit_ancestors(by.into());
     top.sort_by_column(by.into());
-    top.paths.retain(|row| strip_chroot(caller, &row.name).is_some());
+    for rows in [&mut top.paths, &mut top.writers] {
+        rows.retain(|row| strip_chroot(caller, row.subtree()).is_some());
+    }
     top.tables().into_iter().for_each(|rows| rows.truncate(TOP_ROWS));
     if top.is_scanning {
         hints.push("The tree is still being scanned, so some values are missing.".to_owned());
     }
-    let paths = readable_rows(caller, top.paths, &mut hints).await;
-    let [sessions, addresses, identities, paths] =
-        [top.sessions, top.addresses, top.identities, paths]
+    let rows = readable_rows(caller, [top.paths, top.writers].concat(), &mut hints).await;
+    let (paths, writers) = rows.into_iter().partition(|row| row.path.is_none());
+    let [sessions, addresses, identities, paths, writers] =
+        [top.sessions, top.addresses, top.identities, paths, writers]
             .map(|rows| rows.into_iter().map(UsageRow::from).collect());
     let limit = |limit: four_letter_words::RateLimit| RateLimit {
         client: limit.client,
@@ -39,7 +42,7 @@ pub(crate) async fn top_usage(
         delayed: limit.delayed,
     };
     let rate_limits = top.rate_limits.into_iter().map(limit).collect();
-    Ok(TopUsage { sessions, addresses, identities, paths, rate_limits, problems, hints })
+    Ok(TopUsage { sessions, addresses, identities, paths, writers, rate_limits, problems, hints })
 }
 
 /// The rows whose paths the user may see, relative to the chroot.
@@ -51,7 +54,7 @@ async fn readable_rows(
     if rows.is_empty() {
         return rows;
     }
-    let paths = Vec::from_iter(rows.iter().map(|row| row.name.as_str()));
+    let paths = Vec::from_iter(rows.iter().map(TopUsageRow::subtree));
     let parents = match readable_parents(caller, &paths).await {
         Ok(parents) => parents,
         Err(failure) => {
@@ -60,8 +63,10 @@ async fn readable_rows(
         }
     };
     let shown = Vec::from_iter(rows.iter().filter_map(|row| {
-        let name = strip_chroot(caller, &row.name).filter(|path| parents.contains(parent(path)))?;
-        Some(TopUsageRow { name, ..row.clone() })
+        let path = strip_chroot(caller, row.subtree()).filter(|it| parents.contains(parent(it)))?;
+        let mut row = row.clone();
+        *row.path.as_mut().unwrap_or(&mut row.name) = path;
+        Some(row)
     }));
     if shown.len() < rows.len() {
         hints.push("Some paths are hidden, because you cannot read their parents.".to_owned());
@@ -108,6 +113,8 @@ async fn fetch_top(server: &ServerEndpoint) -> std::result::Result<TopUsageRepor
 impl From<UsageColumn> for TopSortColumn {
     fn from(column: UsageColumn) -> TopSortColumn {
         match column {
+            UsageColumn::Work => TopSortColumn::Work,
+            UsageColumn::Growth => TopSortColumn::Growth,
             UsageColumn::Requests => TopSortColumn::Requests,
             UsageColumn::Bytes => TopSortColumn::Bytes,
             UsageColumn::Watches => TopSortColumn::Watches,
@@ -119,18 +126,19 @@ impl From<UsageColumn> for TopSortColumn {
 
 impl From<TopUsageRow> for UsageRow {
     fn from(row: TopUsageRow) -> UsageRow {
-        let TopUsageRow {
-            name,
-            requests,
-            bytes,
-            watches,
-            ephemerals,
-            stored_bytes,
-            address,
-            member,
-        } = row;
-        let (client, server, stored) = (address, member, stored_bytes);
-        UsageRow { name, client, server, requests, bytes, watches, ephemerals, stored }
+        UsageRow {
+            name: row.name,
+            path: row.path,
+            client: row.address,
+            server: row.member,
+            work: row.work,
+            growth: row.growth,
+            requests: row.requests,
+            bytes: row.bytes,
+            watches: row.watches,
+            ephemerals: row.ephemerals,
+            stored: row.stored_bytes,
+        }
     }
 }
 

@@ -33,8 +33,11 @@ pub(crate) struct Arguments {
     #[arg(long, value_name = "URLS", value_delimiter = ',')]
     admin: Vec<String>,
     /// The column to sort by
-    #[arg(long, value_name = "COLUMN", default_value = "requests")]
+    #[arg(long, value_name = "COLUMN", default_value = "work")]
     sort: SortColumn,
+    /// Show only the paths and writers at or below this znode
+    #[arg(long, value_name = "PATH", value_parser = parse_path)]
+    path: Option<String>,
     /// Rows per table [default: 5, or all with --json]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     rows: Option<u16>,
@@ -107,6 +110,8 @@ struct AdminServerFlags {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum SortColumn {
+    Work,
+    Growth,
     Requests,
     Bytes,
     Watches,
@@ -153,6 +158,8 @@ impl AdminServerFlags {
 impl From<SortColumn> for TopSortColumn {
     fn from(column: SortColumn) -> TopSortColumn {
         match column {
+            SortColumn::Work => TopSortColumn::Work,
+            SortColumn::Growth => TopSortColumn::Growth,
             SortColumn::Requests => TopSortColumn::Requests,
             SortColumn::Bytes => TopSortColumn::Bytes,
             SortColumn::Watches => TopSortColumn::Watches,
@@ -165,10 +172,15 @@ impl From<SortColumn> for TopSortColumn {
 const EXAMPLES: &str = "\
 Examples:
   quorate top --server zk1:2181,zk2:2181,zk3:2181 --sort watches
+  quorate top --server zk1:2181,zk2:2181,zk3:2181 --sort growth --path /jobs
   quorate top end-session 0x100004f2a1c0003 --admin zk1:8080,zk2:8080,zk3:8080
   quorate top limit 10.0.0.7 100 --admin zk1:8080,zk2:8080,zk3:8080";
 
 fn parse_rate(text: &str) -> Result<NonZeroU32, &'static str> {
     text.parse()
         .map_err(|_| "give a whole number, at least 1; `quorate top unlimit` removes a limit")
+}
+
+fn parse_path(text: &str) -> Result<String, &'static str> {
+    wire::validate_path(text).map(|()| text.to_owned()).map_err(|_| "expected a path such as /jobs")
 }

@@ -26,6 +26,7 @@ mod stats;
 
 pub use backpressure::{estimate_result_size, free_spare_capacity};
 pub use limits::{ConnectionLimitKind, ConnectionLimits, TURN_WORK};
+pub use multi_read::multi_operations;
 pub use stats::{ConnectionCounters, LatencySummary, Stats};
 
 use crate::{ClientIdentities, Config, SubmissionQueue, WatchTable};

@@ -112,17 +112,9 @@ fn decode_ops(request: Reader<'_>) -> Result<MultiReadOps<'_>, Error> {
     let mut ops = MultiIter::new(request);
     let (mut reads, mut writes) = (Vec::new(), false);
     while let Some(number) = ops.next_op()? {
-        let r = &mut ops.reader;
-        match OpCode::from_number(number) {
-            Some(op @ (OpCode::GetData | OpCode::GetChildren)) => {
-                // The watch flag is ignored: a multiRead sets no watches.
-                reads.push((op, r.string()?));
-                r.bool()?;
-            }
-            _ => {
-                SubRequest::decode(number, r)?;
-                writes = true;
-            }
+        match decode_op(number, &mut ops.reader)? {
+            (op @ (OpCode::GetData | OpCode::GetChildren), path) => reads.push((op, path)),
+            _ => writes = true,
         }
     }
     match (writes, reads.is_empty()) {
@@ -130,6 +122,31 @@ fn decode_ops(request: Reader<'_>) -> Result<MultiReadOps<'_>, Error> {
         (true, false) => Err(Error::BadValue(OpCode::MultiRead.number())),
         (false, _) => Ok(MultiReadOps::Reads(reads)),
     }
+}
+
+/// The operations of a multi or multiRead with their paths, up to the first malformed one.
+pub fn multi_operations(body: &[u8]) -> impl Iterator<Item = (OpCode, Cow<'_, str>)> {
+    let mut ops = MultiIter::new(Reader::new(body));
+    std::iter::from_fn(move || {
+        let (op, path) = decode_op(ops.next_op().ok()??, &mut ops.reader).ok()?;
+        Some((op, path.unwrap_or_default()))
+    })
+}
+
+/// Decodes a read or a write, and returns its path.
+#[inline]
+fn decode_op<'a>(number: i32, r: &mut Reader<'a>) -> Result<(OpCode, Option<Cow<'a, str>>), Error> {
+    if let Some(op @ (OpCode::GetData | OpCode::GetChildren)) = OpCode::from_number(number) {
+        let path = r.string()?;
+        r.bool()?; // a multiRead sets no watches
+        return Ok((op, path));
+    }
+    Ok(match SubRequest::decode(number, r)? {
+        SubRequest::Create(op, request) => (op, Some(request.path)),
+        SubRequest::Delete(request) => (OpCode::Delete, Some(request.path)),
+        SubRequest::SetData(request) => (OpCode::SetData, Some(request.path)),
+        SubRequest::Check(request) => (OpCode::Check, Some(request.path)),
+    })
 }
 
 /// When the results reach this size, the remaining reads are measured before their data is copied.

@@ -1,12 +1,14 @@
 //! Finds the clients and paths that use the most resources (`qtop`).
 //!
-//! Each connection counts its own requests and bytes, and a report collects these counts. All other
-//! work is done only within a minute of the last report: sampling the paths of requests, keeping
-//! the counts of closed connections, and scanning the tree.
+//! The server measures only within a minute of the last report. Each connection then counts its own
+//! requests, bytes and work, and a report collects these counts. The server also samples the paths
+//! of requests, keeps the counts of closed connections, tallies the tree's growth, and scans the
+//! tree.
 //!
 //! Invariants: a report is computed at most once per second. Its size is bounded, and so is the
 //! memory for accounting, apart from a few numbers per connection and session.
 
+mod growth;
 mod scan;
 
 use crate::process::sync::lock;
@@ -19,15 +21,16 @@ use keeper::ClientIdentities;
 use scan::{TreeUsageReport, TreeUsageScanner};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use tree::GrowthTally;
 
 /// The server's accounting of clients.
 #[derive(Debug, Default)]
 pub(crate) struct UsageAccounting {
     /// The time until which requests are sampled. Every batch of requests reads it.
-    measures_until: AtomicU64,
+    measures_until: Arc<AtomicU64>,
     /// The latest report, and when it was made. The lock is held while a report is computed.
     latest: Mutex<Option<(Time, TopUsageReport)>>,
     /// The traffic of the connections that have closed since the latest report.
@@ -65,8 +68,9 @@ pub(crate) fn record_closed_connection(
     entry: &crate::state::connection_table::ConnectionEntry,
 ) {
     if state.accounting.is_measuring(state.clock.now()) {
-        let usage = ConnectionUsage::from(&mut *entry.lock());
+        let mut usage = ConnectionUsage::from(&mut *entry.lock());
         if usage.session != SessionId::NONE {
+            usage.used.growth = growth::take_of_session(state, usage.session);
             lock(&state.accounting.closed).add(state, &usage, None);
         }
     }
@@ -77,11 +81,13 @@ pub(crate) fn usage_report(state: &SharedServerState) -> TopUsageReport {
     let accounting = &state.accounting;
     let mut latest = lock(&accounting.latest);
     let now = state.clock.now();
-    if !accounting.is_measuring(now) {
+    let was_measuring = accounting.is_measuring(now);
+    accounting.measures_until.store((now + MEASURING_TIME).0, Ordering::Relaxed);
+    if !was_measuring {
         *latest = None;
         accounting.scanner.drop_stale_result();
+        growth::stop_after_measuring(state);
     }
-    accounting.measures_until.store((now + MEASURING_TIME).0, Ordering::Relaxed);
     accounting.scanner.start_if_due(state);
     let (at, top) = match latest.take() {
         Some((at, top)) if now.since(at) < INTERVAL_MIN => (at, top),
@@ -103,12 +109,17 @@ fn collect_usage(state: &SharedServerState, since: Time) -> (Time, TopUsageRepor
     let scanned = state.accounting.scanner.result();
     let is_scanning = scanned.is_none();
     let report = scanned.unwrap_or_default();
-    let UsageByClient { sessions, addresses, identities } = collect_client_usage(state, &report);
-    let mut paths = report.paths.clone();
+    let mut tally = growth::take_tally(state);
+    let UsageByClient { sessions, addresses, identities } =
+        collect_client_usage(state, &report, &mut tally);
+    let (mut paths, mut writers) = (report.paths.clone(), TopKSketch::default());
     for worker in &state.workers {
         let samples = std::mem::take(&mut *lock(&worker.samples));
         paths.merge(&samples.paths);
+        writers.merge(&samples.writers);
     }
+    growth::add_subtrees(&tally, &mut paths, &mut writers);
+    let writers = writers.into_writer_rates(interval_ms);
     let [sessions, addresses, identities, paths] =
         [sessions, addresses, identities, paths].map(|sketch| sketch.into_rates(interval_ms));
     let rate_limits = Vec::new();
@@ -121,6 +132,7 @@ fn collect_usage(state: &SharedServerState, since: Time) -> (Time, TopUsageRepor
             addresses,
             identities,
             paths,
+            writers,
             rate_limits,
         },
     )
@@ -130,6 +142,7 @@ fn collect_usage(state: &SharedServerState, since: Time) -> (Time, TopUsageRepor
 fn collect_client_usage(
     server_state: &SharedServerState,
     report: &TreeUsageReport,
+    tally: &mut GrowthTally,
 ) -> UsageByClient {
     let connections = &server_state.hub;
     let owned = |session| TopUsageRow {
@@ -148,6 +161,7 @@ fn collect_client_usage(
             continue;
         }
         usage.used.watches = lock(&connections.watches).usage(id).count as u64;
+        usage.used.growth = tally.take_session(usage.session);
         if connected.insert(usage.session) {
             usage.used.add(&owned(usage.session));
         }
@@ -156,6 +170,9 @@ fn collect_client_usage(
     let owners = Vec::from_iter(connections.tree().sessions_with_ephemerals());
     for session in owners.into_iter().filter(|session| !connected.contains(session)) {
         clients.sessions.add(&session.to_string(), &owned(session));
+    }
+    for (session, bytes) in tally.sessions().iter().filter(|(id, _)| **id != SessionId::NONE) {
+        clients.sessions.add(&session.to_string(), &growth::row_of(*bytes));
     }
     clients
 }
@@ -178,13 +195,13 @@ impl UsageByClient {
 
 impl From<&mut ConnectionEntryState> for ConnectionUsage {
     fn from(state: &mut ConnectionEntryState) -> ConnectionUsage {
-        let ConnectionTraffic { requests, bytes } = std::mem::take(&mut state.traffic);
+        let ConnectionTraffic { work, requests, bytes } = std::mem::take(&mut state.traffic);
         let connection = &state.connection;
         ConnectionUsage {
             session: connection.session(),
             remote: connection.remote(),
             ids: ClientIdentities::clone(connection.identities()),
-            used: TopUsageRow { requests, bytes, ..TopUsageRow::default() },
+            used: TopUsageRow { work, requests, bytes, ..TopUsageRow::default() },
         }
     }
 }

@@ -23,7 +23,7 @@ use crate::status::counters::ThreadCounters;
 use crate::status::published::PublishedMemberState;
 use crate::worker::WorkerSharedState;
 use base::{ConnectionId, Time};
-use crossbeam_utils::sync::{ShardedLock, ShardedLockReadGuard};
+use crossbeam_utils::sync::{ShardedLock, ShardedLockReadGuard, ShardedLockWriteGuard};
 use keeper::{ClientConnections, Connection, ConnectionLimitKind, ConnectionLimits, WatchTable};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -80,6 +80,12 @@ impl TreeAndConnections {
     /// Locks the tree for reading.
     pub(crate) fn tree(&self) -> ShardedLockReadGuard<'_, Tree> {
         unwrap_or_abort(self.tree.read())
+    }
+
+    /// Locks the tree for writing, to change its [`tree::GrowthTally`]. Only the member changes
+    /// anything else.
+    pub(crate) fn tree_for_tally(&self) -> ShardedLockWriteGuard<'_, Tree> {
+        unwrap_or_abort(self.tree.write())
     }
 
     /// Marks all connected clients as active at `now`.

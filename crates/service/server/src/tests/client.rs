@@ -188,3 +188,12 @@ pub(crate) fn get(path: &str, watch: bool) -> PathWatchRequest<'_> {
 
 /// A timeout that no test should reach.
 const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Appends the body of a multi that sets each path to empty data.
+pub(crate) fn put_multi_of_sets(paths: &[&str], out: &mut Vec<u8>) {
+    for &path in paths {
+        wire::MultiHeader { op: OpCode::SetData.number(), done: false, err: -1 }.encode(out);
+        wire::SetDataRequest { path: path.into(), data: Some(b""), version: -1 }.encode(out);
+    }
+    wire::MULTI_END.encode(out);
+}

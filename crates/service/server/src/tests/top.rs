@@ -1,15 +1,15 @@
 //! Tests the report of the heaviest clients, ending a session, and rate limits.
 
 use super::TestServer;
-use super::client::{Client, create, get};
+use super::client::{Client, create, get, put_multi_of_sets};
 use crate::{AdminCaller, ServerHandle};
 use base::SessionId;
-use four_letter_words::{ServerDataSource, TopUsageReport, TopUsageRow};
+use four_letter_words::{ServerDataSource, TopSortColumn, TopUsageReport, TopUsageRow};
 use jute::{Encode, put_buffer, put_int};
 use std::net::{IpAddr, Ipv4Addr};
 use std::num::NonZeroU32;
 use std::time::{Duration, Instant};
-use wire::{CreateRequest, OpCode};
+use wire::{CreateRequest, DeleteRequest, OpCode};
 
 const OPERATOR: AdminCaller<'_> = AdminCaller {
     address: IpAddr::V4(Ipv4Addr::LOCALHOST),
@@ -108,6 +108,91 @@ fn a_report_counts_the_requests_of_clients_that_have_left() {
     assert!(row(&top.addresses, "127.0.0.1").bytes > rate(10_000));
     assert_eq!(row(&top.paths, "/hot").requests, rate(10));
     assert!(row(&top.paths, "/hot").bytes > rate(10_000));
+}
+
+fn open_with_id(server: &TestServer) -> (Client, String) {
+    let mut client = Client::dial(server.address);
+    let session = SessionId(client.handshake(0, &[0; 16]).unwrap().session_id);
+    (client, session.to_string())
+}
+
+fn ranked(mut top: TopUsageReport, by: TopSortColumn) -> TopUsageReport {
+    top.omit_ancestors(by);
+    top.sort_by_column(by);
+    top
+}
+
+#[test]
+fn one_large_multi_is_more_work_than_many_reads() {
+    let server = TestServer::start(&[]);
+    let ((mut culprit, session), mut reader) =
+        (open_with_id(&server), Client::open(server.address));
+    culprit.create("/hot", b"");
+    report(&server);
+    reader.send_reads(500);
+    reader.expect_replies(500);
+    culprit.call(OpCode::Multi, |out| put_multi_of_sets(&["/hot"; 3_000], out));
+    let top = ranked(report(&server), TopSortColumn::Work);
+    assert_eq!([&top.sessions[0].name, &top.writers[0].name], [&session; 2]);
+    assert_eq!([top.paths[0].subtree(), top.writers[0].subtree()], ["/hot"; 2]);
+    assert!(top.sessions[0].requests < top.sessions[1].requests);
+}
+
+#[test]
+fn growth_finds_the_client_that_creates_persistent_znodes() {
+    let server = TestServer::start(&[]);
+    let ((mut culprit, session), mut busy) = (open_with_id(&server), Client::open(server.address));
+    busy.create_member("/member", &[0; 5_000]);
+    culprit.create("/jobs", b"");
+    culprit.send_digest("batch:secret");
+    while report(&server).is_scanning {
+        culprit.get("/", false).unwrap();
+        busy.get("/", false).unwrap();
+    }
+    for number in 0..10 {
+        culprit.create(&format!("/jobs/{number}"), &[0; 93]);
+        busy.create("/lock", &[0; 5_000]);
+        busy.call(OpCode::Delete, |out| {
+            DeleteRequest { path: "/lock".into(), version: -1 }.encode(out)
+        });
+        busy.call(OpCode::Create, |out| create("/member", &[0; 5_000]).encode(out));
+    }
+    culprit.call(OpCode::CloseSession, |_| {});
+    culprit.rest();
+    let top = report(&server);
+    let growth = (1_000 * 1_000_u64).div_ceil(top.interval_ms).cast_signed();
+    for (rows, name) in [(&top.identities, "digest:batch"), (&top.paths, "/")] {
+        assert_eq!(row(rows, name).growth, growth);
+    }
+    assert!(top.paths.iter().all(|row| !row.name.starts_with("/jobs/")), "{top:?}");
+    for by in [TopSortColumn::Growth, TopSortColumn::Stored] {
+        let TopUsageReport { sessions, writers, .. } = ranked(top.clone(), by);
+        assert_eq!(
+            (&sessions[0].name, sessions[0].growth, sessions[1].growth),
+            (&session, growth, 0)
+        );
+        assert_eq!((&writers[0].name, writers[0].subtree()), (&session, "/jobs"));
+        assert!(writers[0].address.is_some());
+    }
+}
+
+#[test]
+fn each_watch_counts_once_toward_its_path() {
+    let server = TestServer::start(&[]);
+    let mut client = Client::open(server.address);
+    for number in 0..3_000 {
+        let path = format!("/w/{}/{number}", number % 3);
+        client.call(OpCode::Exists, |out| get(&path, true).encode(out));
+    }
+    let mut top = report(&server);
+    while top.is_scanning {
+        client.get("/", false).unwrap();
+        top = report(&server);
+    }
+    for row in top.paths.iter().filter(|row| row.name.starts_with("/w")) {
+        assert_eq!(row.watches, [3_000, 1_000, 1][row.name.matches('/').count() - 1], "{row:?}");
+    }
+    assert_eq!(row(&top.paths, "/w/2").watches, 1_000);
 }
 
 #[test]

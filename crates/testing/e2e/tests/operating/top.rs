@@ -82,6 +82,22 @@ impl Fixture {
         Ok(())
     }
 
+    /// The members must be measuring already.
+    fn finds_who_fills_a_subtree(&self, client: &Client, servers: &str) -> Result<()> {
+        self.runtime.block_on(async { client.create("/jobs", "").await })?;
+        wait_until("a report shows the writer and its growth", || {
+            let job = client.create("/jobs/job-", "data").mode(ZnodeMode::PersistentSequential);
+            self.runtime.block_on(async { job.await })?;
+            let report = json(&["--server", servers, "--sort", "growth", "--path", "/jobs"])?;
+            let rows = ["sessions", "writers"].map(|table| &report[table][0]);
+            let is_culprit = |row: &&Value| {
+                row["name"] == session_of(client)
+                    && row["growth_bytes_per_second"].as_i64() > Some(0)
+            };
+            Ok(rows.iter().all(is_culprit) && rows[1]["path"] == "/jobs")
+        })
+    }
+
     fn ends_the_sessions_of_every_member(&self) -> Result<()> {
         for n in 0..3 {
             self.end(&self.connect(n, Some("/member"))?)?;
@@ -113,6 +129,8 @@ fn finds_and_stops_a_client(kind: &ServerKind) -> Result<()> {
         ensure!(identity["name"] == "digest:app" && path["name"] == "/member", "{report}");
         ensure!([session, identity, path].iter().all(|row| row["ephemerals"] == 1), "{report}");
     }
+
+    fixture.finds_who_fills_a_subtree(&client, &servers)?;
 
     ensure!(fixture.act(&["limit", "digest:app", "5"])?.0);
     let limits = || Ok(json(&["limits", "--admin", &fixture.admin])?["rate_limits"].take());

@@ -13,16 +13,23 @@ import { Heading, hintList, note, problemList, sessionLink, znodeLink } from "..
 import { loaded } from "../parts/loaded.js";
 
 /** @type {{ key: UsageColumn, title: string, format: (value: number) => string | null }[]} */
-const MEASURES = [
+const RATES = [
+  { key: "work", title: "Work/s", format: number },
+  { key: "growth", title: "Growth/s", format: signedBytes },
   { key: "requests", title: "Requests/s", format: number },
   { key: "bytes", title: "Bytes/s", format: bytes },
+];
+
+/** @type {typeof RATES} */
+const MEASURES = [
+  ...RATES,
   { key: "watches", title: "Watches", format: number },
   { key: "ephemerals", title: "Ephemerals", format: number },
   { key: "stored", title: "Stored", format: bytes },
 ];
 
 export function TopView() {
-  const [by, setBy] = useRemembered("top", /** @type {UsageColumn} */ ("requests"));
+  const [by, setBy] = useRemembered("top", /** @type {UsageColumn} */ ("work"));
   const poll = usePoll("top", { by }, { everyMs: 2000, keepsData: true });
   const order = h(Choice, {
     label: "Sort by",
@@ -39,19 +46,17 @@ export function TopView() {
 }
 
 /** @param {TopUsage} usage */
-function Tables({ sessions, addresses, identities, paths, rateLimits, problems, hints }) {
+function Tables({ sessions, addresses, identities, paths, writers, rateLimits, problems, hints }) {
   return h(
     Fragment,
     null,
     problemList(problems),
     hintList(hints),
-    ranking("Sessions", "Session", sessions, ({ name, client, server }) => [
-      sessionLink(name),
-      note(client && `from ${client} on ${server}`),
-    ]),
+    ranking("Sessions", "Session", sessions, session),
     ranking("Addresses", "Address", addresses, ({ name }) => name),
     ranking("Identities", "Identity", identities, ({ name }) => name),
     ranking("Subtrees", "Path", paths, ({ name }) => znodeLink(name)),
+    ranking("Writers", "Path and session", writers, writer, RATES),
     h(
       Card,
       { title: "Rate limits" },
@@ -71,14 +76,29 @@ function Tables({ sessions, addresses, identities, paths, rateLimits, problems, 
   );
 }
 
+/** @param {UsageRow} row */
+function session({ name, client, server }) {
+  return [sessionLink(name), note(client && `from ${client} on ${server}`)];
+}
+
+/** @param {UsageRow} row */
+function writer(row) {
+  return [znodeLink(row.path ?? "/"), " by ", session(row)];
+}
+
+/** @param {number} count */
+function signedBytes(count) {
+  return `${count < 0 ? "−" : ""}${bytes(Math.abs(count))}`;
+}
+
 /**
  * @param {string} label
  * @param {string} title The title of the first column.
  * @param {UsageRow[]} rows
  * @param {(row: UsageRow) => ComponentChildren} cell
  */
-function ranking(label, title, rows, cell) {
-  const measures = MEASURES.map(({ key, title, format }) => ({
+function ranking(label, title, rows, cell, shown = MEASURES) {
+  const measures = shown.map(({ key, title, format }) => ({
     title,
     class: "number tight",
     cell: (/** @type {UsageRow} */ row) => format(row[key]),
@@ -88,6 +108,6 @@ function ranking(label, title, rows, cell) {
   return h(
     Card,
     { title: label },
-    table({ label, rows, columns, empty, rowKey: (row) => row.name }),
+    table({ label, rows, columns, empty, rowKey: (row) => `${row.name} ${row.path}` }),
   );
 }

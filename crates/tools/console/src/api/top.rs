@@ -12,6 +12,8 @@ types! {
     /// A column of [`UsageRow`].
     #[derive(Copy, Eq, Deserialize)]
     enum UsageColumn {
+        Work,
+        Growth,
         Requests,
         Bytes,
         Watches,
@@ -28,6 +30,8 @@ types! {
         /// Each row includes all znodes below its path. Paths are omitted if the user may not read
         /// their parent.
         paths: Vec<UsageRow>,
+        /// The sessions that write most, each with a subtree. Hidden like `paths`.
+        writers: Vec<UsageRow>,
         rate_limits: Vec<RateLimit>,
         /// The members that have sent no report, each with the reason.
         problems: Vec<String>,
@@ -38,10 +42,16 @@ types! {
     #[derive(Serialize)]
     struct UsageRow {
         name: String,
+        /// The subtree in which a writer writes.
+        path: Option<String>,
         /// The address of a session's client.
         client: Option<String>,
         /// The member that a session's client is connected to.
         server: Option<String>,
+        /// Work per second, where a small read is 1.
+        work: u64,
+        /// The net growth of paths and data, in bytes per second.
+        growth: i64,
         /// Requests per second.
         requests: u64,
         /// Bytes per second.

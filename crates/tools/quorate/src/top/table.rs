@@ -10,16 +10,18 @@ pub(super) fn format_screen(reports: &[MemberReport], top: &TopUsageReport) -> S
     if top.is_scanning {
         text += "The tree is still being scanned, so stored bytes and paths are incomplete.\n";
     }
+    // Writers have only the rates.
     let tables = [
-        ("SESSION", &top.sessions),
-        ("ADDRESS", &top.addresses),
-        ("IDENTITY", &top.identities),
-        ("PATH (with all znodes below it)", &top.paths),
+        ("SESSION", &top.sessions, TITLES.len()),
+        ("ADDRESS", &top.addresses, TITLES.len()),
+        ("IDENTITY", &top.identities, TITLES.len()),
+        ("PATH (with all znodes below it)", &top.paths, TITLES.len()),
+        ("WRITER", &top.writers, RATES),
     ];
-    for (title, rows) in tables.into_iter().filter(|(_, rows)| !rows.is_empty()) {
+    for (title, rows, columns) in tables.into_iter().filter(|(_, rows, _)| !rows.is_empty()) {
         text += "\n";
-        text += &format_row(&["REQUESTS/S", "BYTES/S", "WATCHES", "EPHEMERALS", "STORED"], title);
-        text.extend(rows.iter().map(format_usage_row));
+        text += &format_row(&TITLES[..columns], title);
+        text.extend(rows.iter().map(|row| format_usage_row(row, columns)));
     }
     if !top.rate_limits.is_empty() {
         text += "\n";
@@ -44,23 +46,25 @@ pub(super) fn format_rate_limits(limits: &[RateLimit]) -> String {
     format_row(&["LIMIT/S", "DELAYED"], "CLIENT") + &String::from_iter(limits.iter().map(row))
 }
 
-fn format_usage_row(row: &TopUsageRow) -> String {
-    let name = match (&row.address, &row.member) {
+fn format_usage_row(row: &TopUsageRow, columns: usize) -> String {
+    let mut name = match (&row.address, &row.member) {
         (Some(address), Some(member)) => format!("{} from {address} on {member}", row.name),
         (None, _) | (_, None) => row.name.clone(),
     };
-    let [requests, watches, ephemerals] =
-        [row.requests, row.watches, row.ephemerals].map(|count| count.to_string());
-    format_row(
-        &[
-            &requests,
-            &format_size(row.bytes),
-            &watches,
-            &ephemerals,
-            &format_size(row.stored_bytes),
-        ],
-        &name,
-    )
+    if let Some(path) = &row.path {
+        name = format!("{path} by {name}");
+    }
+    let sign = if row.growth < 0 { "-" } else { "" };
+    let numbers = [
+        row.work.to_string(),
+        format!("{sign}{}", format_size(row.growth.unsigned_abs())),
+        row.requests.to_string(),
+        format_size(row.bytes),
+        row.watches.to_string(),
+        row.ephemerals.to_string(),
+        format_size(row.stored_bytes),
+    ];
+    format_row(&numbers.each_ref().map(String::as_str)[..columns], &name)
 }
 
 fn format_row(numbers: &[&str], name: &str) -> String {
@@ -77,6 +81,11 @@ fn format_size(bytes: u64) -> String {
     }
 }
 
+const TITLES: [&str; 7] =
+    ["WORK/S", "GROWTH/S", "REQUESTS/S", "BYTES/S", "WATCHES", "EPHEMERALS", "STORED"];
+/// The number of leading columns that are rates.
+const RATES: usize = 4;
+
 #[cfg(test)]
 mod tests {
     use super::format_screen;
@@ -87,14 +96,19 @@ mod tests {
     fn a_screen_names_failed_members_and_escapes_names() {
         let row =
             TopUsageRow { name: "/a\x1b[2J".to_owned(), bytes: 1_536, ..TopUsageRow::default() };
-        let top = TopUsageReport { paths: vec![row], ..TopUsageReport::default() };
+        let (name, path) = ("0x1".to_owned(), Some(row.name.clone()));
+        let writers = vec![TopUsageRow { name, path, work: 8, growth: -2_048, ..row.clone() }];
+        let top = TopUsageReport { paths: vec![row], writers, ..TopUsageReport::default() };
         let reports = [("a".to_owned(), Ok(top.clone())), ("b".to_owned(), Err("down".to_owned()))];
         expect![[r"
             1 of 2 members report
             b: down
 
-            REQUESTS/S    BYTES/S    WATCHES EPHEMERALS     STORED  PATH (with all znodes below it)
-                     0    1.5 KiB          0          0        0 B  /a\u{1b}[2J
+                WORK/S   GROWTH/S REQUESTS/S    BYTES/S    WATCHES EPHEMERALS     STORED  PATH (with all znodes below it)
+                     0        0 B          0    1.5 KiB          0          0        0 B  /a\u{1b}[2J
+
+                WORK/S   GROWTH/S REQUESTS/S    BYTES/S  WRITER
+                     8   -2.0 KiB          0    1.5 KiB  /a\u{1b}[2J by 0x1
         "]]
         .assert_eq(&format_screen(&reports, &top));
     }

@@ -57,6 +57,9 @@ fn print_once(arguments: &Arguments, source: &ReportSource) -> CliResult {
 
 fn ranked_totals(arguments: &Arguments, reports: &[MemberReport]) -> TopUsageReport {
     let mut top = sum_reports(reports);
+    if let Some(path) = &arguments.path {
+        top.retain_subtree(path);
+    }
     if !arguments.json {
         top.omit_ancestors(arguments.sort.into());
     }

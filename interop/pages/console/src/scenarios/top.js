@@ -37,6 +37,18 @@ export async function top(fixture, visit) {
   await operator.confirm("Log in");
   await operator.seesRow("Subtrees", { Path: "/secrets/plan", Stored: "98 KiB" });
 
+  await operator.field("Sort by").selectOption({ label: "Growth/s" });
+  let isShown = false;
+  const produce = async () => {
+    for (let job = 0; !isShown; job++) await alice.create(`/secrets/job-${job}`, "data");
+  };
+  const writer = { "Path and session": /^\/secrets by 0x/, "Growth/s": /^[1-9]/ };
+  const shown = operator.seesRow("Writers", writer).finally(() => {
+    isShown = true;
+  });
+  await Promise.all([produce(), shown]);
+  await operator.audit();
+
   const other = await visit((await startConsole(fixture, `--server=${silent.hosts}`)).url);
   await other.open("top");
   await other.sees(other.main, "add qtop to 4lw.commands.whitelist");

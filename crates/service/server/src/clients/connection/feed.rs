@@ -10,6 +10,7 @@ use crate::process::sync::lock;
 use crate::service::SharedServerState;
 use crate::state::hub::TreeAndConnections;
 use crate::status::counters::ThreadCounters;
+use crate::status::usage::BatchOrigin;
 use base::{SessionId, Time, Zxid};
 use four_letter_words::{TELNET_INTERRUPT, Word};
 use keeper::{
@@ -134,10 +135,13 @@ impl ConnectionTask {
         counters.add_connection_tally(&tally);
         counters.metrics.counters.bytes_received_count += consumed as u64;
         drop(counters);
-        state.traffic.requests += tally.received;
-        state.traffic.bytes += consumed as u64;
+        let work = state.connection.take_work_spent();
         if is_measuring {
-            lock(&worker.samples).sample_batch(&bytes[..consumed], &tree);
+            let origin = BatchOrigin { session: state.connection.session(), remote, tree: &tree };
+            let sampled = lock(&worker.samples).sample_batch(&bytes[..consumed], origin);
+            state.traffic.work += work + sampled;
+            state.traffic.requests += tally.received;
+            state.traffic.bytes += consumed as u64;
         }
         if let Some(reason) = state.connection.take_auth_failure() {
             tracing::warn!(%remote, reason, "a client failed to authenticate");
@@ -148,7 +152,6 @@ impl ConnectionTask {
             server_state.inbox.submit(submissions);
             worker.drive_requested.notify_one();
         }
-        let work = state.connection.take_work_spent();
         drop((state, tree));
         if watch_bytes > server_state.hub.watch_limit() {
             server_state.hub.enforce_watch_limit();

@@ -1,19 +1,19 @@
 //! Scans the tree and the watches on a background thread, to find the largest subtrees.
 //!
 //! The scan holds the tree's lock for one slice of znodes at a time, and the lock of the watches
-//! for one connection at a time. It pauses so that it uses at most a quarter of one processor.
+//! for one slice of watches. It pauses so that it uses at most a quarter of one processor.
 
 use crate::process::sync::lock;
 use crate::service::SharedServerState;
 use crate::state::hub::TreeAndConnections;
 use crate::status::usage::TopKSketch;
-use crate::status::usage::names::{DEPTH_MAX, NAME_SIZE_MAX, containing_subtrees};
 use base::{SessionId, Time};
 use four_letter_words::TopUsageRow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, Weak};
 use std::thread;
 use std::time::{Duration, Instant};
+use tree::{SUBTREE_DEPTH_MAX, SUBTREE_PATH_MAX, containing_subtrees};
 use wire::NodeRecord;
 
 /// The result of a scan.
@@ -93,32 +93,38 @@ fn scan_tree_usage(connections: &Weak<TreeAndConnections>) -> Option<TreeUsageRe
     }
     sums.close_to_depth(0);
     sums.closed.drain(..).for_each(|(path, sum)| paths.add(&path, &sum));
-    paths.merge(&estimate_watches(&*connections.upgrade()?, &mut throttle));
+    paths.merge(&count_watches(&*connections.upgrade()?, &mut throttle));
     sums.sessions.retain(|_, bytes| *bytes > 0);
     walk.is_done().then_some(TreeUsageReport { paths, sessions: sums.sessions })
 }
 
-/// Estimates the watches by subtree, from evenly spaced samples of each connection's watches.
-fn estimate_watches(connections: &TreeAndConnections, throttle: &mut ScanThrottle) -> TopKSketch {
-    let mut sketch = TopKSketch::default();
+/// Counts the watches by subtree. Samples would not do: they cannot tell a path with one watch from
+/// a small subtree with hundreds.
+fn count_watches(connections: &TreeAndConnections, throttle: &mut ScanThrottle) -> TopKSketch {
+    let (mut sum, one) =
+        (TopKSketch::default(), TopUsageRow { watches: 1, ..TopUsageRow::default() });
     for entry in connections.table.all() {
         let id = entry.lock().connection.id();
-        let (count, paths) = {
-            let watches = lock(&connections.watches);
-            let count = watches.usage(id).count as u64;
-            let step = usize::try_from(count.div_ceil(WATCH_SAMPLES)).unwrap_or(usize::MAX).max(1);
+        let count = lock(&connections.watches).usage(id).count;
+        // Each slice skips the earlier ones, so their number is bounded.
+        let slice = count.div_ceil(WATCH_SLICES_MAX).max(WATCHES_PER_LOCK);
+        // In the sum, rows that are still growing would lose against those of other connections.
+        let mut own = TopKSketch::default();
+        for start in (0..count).step_by(slice) {
             let deepest = |path| containing_subtrees(path).last().map(str::to_owned);
-            (count, Vec::from_iter(watches.paths_of(id).step_by(step).filter_map(deepest)))
-        };
-        let samples = paths.len() as u64;
-        for (path, at) in paths.iter().zip(0..) {
-            let watches = count * (at + 1) / samples - count * at / samples;
-            let used = TopUsageRow { watches, ..TopUsageRow::default() };
-            containing_subtrees(path).for_each(|subtree| sketch.add(subtree, &used));
+            let watches = lock(&connections.watches);
+            let paths =
+                Vec::from_iter(watches.paths_of(id).skip(start).take(slice).filter_map(deepest));
+            drop(watches);
+            for paths in paths.chunks(WATCHES_PER_LOCK) {
+                let subtrees = paths.iter().flat_map(|path| containing_subtrees(path));
+                subtrees.for_each(|subtree| own.add(subtree, &one));
+                throttle.pause_if_due();
+            }
         }
-        throttle.pause_if_due();
+        sum.merge(&own);
     }
-    sketch
+    sum
 }
 
 /// Sums the subtrees of a walk, which lists each znode right before its descendants.
@@ -144,7 +150,7 @@ impl SubtreeUsageSums {
             node.path.strip_prefix(&self.path[..*end]).is_some_and(|rest| rest.starts_with('/'))
         };
         self.close_to_depth(self.open.iter().take_while(contains).count());
-        if self.open.len() <= DEPTH_MAX && node.path.len() <= NAME_SIZE_MAX {
+        if self.open.len() <= SUBTREE_DEPTH_MAX && node.path.len() <= SUBTREE_PATH_MAX {
             self.path.replace_range(.., &node.path);
             self.open.push((node.path.len(), used));
         } else if let Some((_, sum)) = self.open.last_mut() {
@@ -191,5 +197,7 @@ const WORK_MAX: Duration = Duration::from_millis(1);
 const PAUSE_MIN: Duration = Duration::from_secs(5);
 /// Subtrees with less than one part in this many of the tree are not reported.
 const SHARE_MIN: u64 = 1_000;
-/// The watches that are sampled per connection.
-const WATCH_SAMPLES: u64 = 64;
+/// The watches per hold of their lock, unless a connection has more than [`WATCH_SLICES_MAX`] of
+/// such slices.
+const WATCHES_PER_LOCK: usize = 1_024;
+const WATCH_SLICES_MAX: usize = 128;

@@ -20,15 +20,6 @@ pub(crate) fn identity_name(scheme: &str, user: &str) -> String {
     name
 }
 
-/// The subtrees that contain a path, from the root down. Deep and long paths are omitted, so they
-/// count only toward their ancestors.
-pub(crate) fn containing_subtrees(path: &str) -> impl Iterator<Item = &str> {
-    let slashes = truncate_name(path).match_indices('/').map(|(at, _)| at).filter(|at| *at > 0);
-    let whole = Some(path.len()).filter(|length| (2..=NAME_SIZE_MAX).contains(length));
-    let below_root = slashes.chain(whole).take(DEPTH_MAX).map(|end| &path[..end]);
-    std::iter::once("/").chain(below_root)
-}
-
 fn truncate_name(text: &str) -> &str {
     let end = (0..=NAME_SIZE_MAX.min(text.len())).rfind(|end| text.is_char_boundary(*end));
     &text[..end.unwrap_or(0)]
@@ -36,24 +27,11 @@ fn truncate_name(text: &str) -> &str {
 
 /// The schemes whose identities name a user.
 pub(crate) const USER_SCHEMES: [&str; 3] = ["digest", "sasl", "x509"];
-pub(crate) const NAME_SIZE_MAX: usize = 256;
-/// The deepest subtree that is reported, in levels below the root.
-pub(crate) const DEPTH_MAX: usize = 8;
+const NAME_SIZE_MAX: usize = 256;
 
 #[cfg(test)]
 mod tests {
-    use super::{NAME_SIZE_MAX, containing_subtrees, identity_name};
-
-    #[test]
-    fn deep_and_long_paths_count_toward_their_ancestors() {
-        assert_eq!(Vec::from_iter(containing_subtrees("/")), ["/"]);
-        assert_eq!(Vec::from_iter(containing_subtrees("/a/b")), ["/", "/a", "/a/b"]);
-        assert_eq!(containing_subtrees(&"/a".repeat(50)).last(), Some("/a/a/a/a/a/a/a/a"));
-        assert_eq!(
-            Vec::from_iter(containing_subtrees(&format!("/a/{}", "é".repeat(200)))),
-            ["/", "/a"]
-        );
-    }
+    use super::{NAME_SIZE_MAX, identity_name};
 
     #[test]
     fn the_name_of_an_identity_is_short_and_printable() {

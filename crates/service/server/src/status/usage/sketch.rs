@@ -5,11 +5,14 @@
 //! Source: Manku and Motwani, "Approximate frequency counts over data streams" (lossy counting).
 //! Deviation: rows are dropped by rank instead of by a threshold.
 
+use super::OPERATION_WORK;
+use base::SessionId;
 use four_letter_words::{TopSortColumn, TopUsageRow};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-/// Use by name. The rows' own `name` is empty, and `requests` and `bytes` are counts, not rates.
+/// Use by name. The rows' own `name` is empty, and they hold counts, not rates. Their `work` is in
+/// the units of [`OPERATION_WORK`].
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TopKSketch(BTreeMap<String, TopUsageRow>);
 
@@ -24,6 +27,11 @@ impl TopKSketch {
         self.0.insert(name.to_owned(), used.clone());
     }
 
+    /// Adds a row for a session and a subtree. A table holds only such rows, or none.
+    pub(crate) fn add_writer(&mut self, session: SessionId, subtree: &str, used: &TopUsageRow) {
+        self.add(&format!("{session} {subtree}"), used);
+    }
+
     pub(crate) fn merge(&mut self, other: &TopKSketch) {
         other.0.iter().for_each(|(name, used)| self.add(name, used));
     }
@@ -31,14 +39,30 @@ impl TopKSketch {
     /// The rows for a report, with counts converted to rates.
     pub(crate) fn into_rates(mut self, interval_ms: u64) -> Vec<TopUsageRow> {
         self.keep_highest(ROWS_REPORTED);
-        let rate = |count: u64| count.saturating_mul(1_000).div_ceil(interval_ms);
-        let finish = |(name, row): (String, TopUsageRow)| TopUsageRow {
+        self.rows_with_rates(interval_ms).collect()
+    }
+
+    /// Like [`TopKSketch::into_rates`], for the rows of [`TopKSketch::add_writer`]. Each session
+    /// has several, so more of them are reported.
+    pub(crate) fn into_writer_rates(mut self, interval_ms: u64) -> Vec<TopUsageRow> {
+        self.keep_highest(WRITERS_REPORTED);
+        let split = |row: TopUsageRow| {
+            let (session, subtree) = row.name.split_once(' ')?;
+            Some(TopUsageRow { name: session.to_owned(), path: Some(subtree.to_owned()), ..row })
+        };
+        self.rows_with_rates(interval_ms).filter_map(split).collect()
+    }
+
+    fn rows_with_rates(self, interval_ms: u64) -> impl Iterator<Item = TopUsageRow> {
+        let rate = move |count: u64| count.saturating_mul(1_000).div_ceil(interval_ms);
+        self.0.into_iter().map(move |(name, row)| TopUsageRow {
             name,
+            work: rate(row.work).div_ceil(OPERATION_WORK),
+            growth: row.growth.signum() * rate(row.growth.unsigned_abs()).cast_signed(),
             requests: rate(row.requests),
             bytes: rate(row.bytes),
             ..row
-        };
-        self.0.into_iter().map(finish).collect()
+        })
     }
 
     /// Keeps the rows that are among the `count` highest in any measure, and are not zero in it.
@@ -61,6 +85,8 @@ const ROWS_MAX: usize = 1_024;
 const ROWS_KEPT: usize = 100;
 /// The rows per measure in a report.
 const ROWS_REPORTED: usize = 50;
+/// The same for writers.
+const WRITERS_REPORTED: usize = 200;
 
 #[cfg(test)]
 mod tests {
