@@ -7,6 +7,7 @@
 //! Guarantee: the requests of each connection stay in order. The events of all links stay in order
 //! too.
 
+use crate::clients::write_queue::LargeWriteQueue;
 use crate::peers::{LinkEvent, LinkEventSink};
 use crate::process::sync::lock;
 use keeper::SubmissionQueue;
@@ -34,6 +35,8 @@ pub(crate) struct MemberInbox {
     /// The number of submitted requests that have no reply yet, whether they are still in `waiting`
     /// or the member has taken them.
     outstanding: AtomicUsize,
+    /// The large writes that wait until `in_flight_bytes` has fallen.
+    pub(crate) large_writes: LargeWriteQueue,
 }
 
 /// The work queued since the driver last emptied the inbox.

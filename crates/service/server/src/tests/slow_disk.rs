@@ -1,13 +1,14 @@
 //! A disk that is slow or hangs: which clients have to wait for it, and which do not.
 
-use super::client::{Client, create, word};
+use super::client::{Client, create, put_multi_of_sets, set, word};
 use super::{NO_NODE, config, options};
 use crate::{Options, Server};
+use jute::Encode;
 use std::io::{self, Write};
 use std::net::{Shutdown, TcpStream};
 use std::path::Path;
 use std::sync::{Arc, Condvar, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use storage::simulated::{SimulatedDisk, SimulatedFile};
 use storage::{Disk, DiskFile, ListedFile};
 use wire::OpCode;
@@ -188,6 +189,28 @@ fn a_listing_does_not_delay_the_other_connections_of_its_worker() {
     gate.set(FsyncBehavior::Quick);
     let text = io::read_to_string(dump).unwrap();
     assert!(text.contains(")/(2):\n") && text.contains("Connections dump:"), "{text}");
+    server.stop();
+}
+
+/// The hanging disk keeps the multi in flight, where it counts more than half of the limit.
+#[test]
+fn small_writes_are_pipelined_while_a_large_multi_is_in_flight() {
+    let (server, gate) = start();
+    let [mut flooder, mut writer] = [(); 2].map(|()| Client::open(server.address()));
+    gate.set(FsyncBehavior::Hang);
+    flooder.send(OpCode::Multi, |out| put_multi_of_sets(&vec!["/"; 30_000], out));
+    gate.wait_until_one_hangs();
+    for _ in 0..50 {
+        writer.send(OpCode::SetData, |out| set("/", b"x").encode(out));
+    }
+    let deadline = Instant::now() + Duration::from_mins(1);
+    let mut are_submitted = false;
+    while !are_submitted && Instant::now() < deadline {
+        are_submitted = word(server.address(), b"srvr").contains("Outstanding: 51\n");
+    }
+    gate.set(FsyncBehavior::Quick);
+    assert!(are_submitted);
+    assert!((0..50).all(|_| writer.answer().unwrap().header.err == 0));
     server.stop();
 }
 

@@ -117,7 +117,7 @@ impl ConnectionTask {
         state.connection.resume(&mut context);
         let limiter = (server_state.rate_limits.version() != 0).then_some(&mut self.pacing);
         let (remote, in_flight) = (*remote, server_state.inbox.write_pressure());
-        set_in_flight_write_limit(&mut state.connection, &server_state.hub, in_flight);
+        set_in_flight_write_limit(&mut state.connection, server_state, in_flight);
         let mut cutter = FrameSplitter {
             service: server_state,
             frames,
@@ -161,16 +161,29 @@ impl ConnectionTask {
 }
 
 /// Sets how many bytes of writes a connection may have in flight, while the server has `total`.
-/// Pipelined writes fill only half of the server's limit. The rest is for clients that have nothing
-/// in flight.
-fn set_in_flight_write_limit(
-    connection: &mut Connection,
-    connections: &TreeAndConnections,
-    total: usize,
-) {
-    let room = (connections.limits.in_flight_bytes / 2).saturating_sub(total);
-    let allowed = if room == 0 { 0 } else { connection.in_flight_bytes() + room };
-    connection.set_in_flight_limit(allowed.min(connections.limits.connection.in_flight_bytes));
+/// Pipelined writes take what is free of half of the server's limit. The rest is for clients that
+/// have little in flight.
+fn set_in_flight_write_limit(connection: &mut Connection, state: &SharedServerState, total: usize) {
+    let limits = &state.hub.limits;
+    let own_and_free = || connection.in_flight_bytes() + limits.in_flight_bytes / 2 - total;
+    let allowed = if total <= limits.in_flight_bytes / 4 {
+        own_and_free()
+    } else if total < limits.in_flight_bytes / 2 {
+        own_and_free().max(share_of_in_flight_bytes(state)).max(PIPELINED_MIN_BYTES)
+    } else if total < usize::MAX {
+        share_of_in_flight_bytes(state).max(PIPELINED_MIN_BYTES)
+    } else {
+        0 // the log is full
+    };
+    connection.set_in_flight_limit(allowed.min(limits.connection.in_flight_bytes));
+}
+
+/// What a connection may have in flight however much the others have. Each write waits for the
+/// large writes before it. A client that could submit only one write per such wait would fall
+/// behind without bound, and its pings with it.
+#[cold]
+fn share_of_in_flight_bytes(state: &SharedServerState) -> usize {
+    state.hub.limits.in_flight_bytes / 4 / state.limits.open_connections().max(1)
 }
 
 /// The fields of a connection task that frame splitting needs while the other fields are borrowed.
@@ -207,7 +220,7 @@ impl FrameSplitter<'_> {
                 }
                 Ok(Frame::Payload(range)) => {
                     let frame = &bytes[at + range.start..at + range.end];
-                    if self.should_delay_large_write(frame, connection) {
+                    if self.should_delay_large_write(frame, connection, context.now) {
                         connection.record_activity(context.now); // its pings wait behind this frame
                         let has_requests = connection.outstanding() > 0;
                         return (at, BatchEndReason::Delayed { has_requests });
@@ -243,13 +256,27 @@ impl FrameSplitter<'_> {
     /// Whether a frame must wait because it is a large write. A write that the connection holds
     /// back is later submitted without regard to the server's limit, so large ones wait here.
     #[inline]
-    fn should_delay_large_write(&self, frame: &[u8], connection: &Connection) -> bool {
+    fn should_delay_large_write(&self, frame: &[u8], connection: &Connection, now: Time) -> bool {
         let size = frame.len() + connection.identity_bytes();
-        size > keeper::FEW_OPERATIONS_BYTES
-            && connection.is_write(frame)
-            && (self.in_flight >= self.service.hub.limits.in_flight_bytes
-                || !connection.submits_at_once())
-            && (size > SMALL_MAX_BYTES || connection.size_in_flight(frame) > SMALL_MAX_BYTES)
+        if size <= keeper::FEW_OPERATIONS_BYTES || !connection.is_write(frame) {
+            return false;
+        }
+        let queue = &self.service.inbox.large_writes;
+        let room = self.service.hub.limits.in_flight_bytes.saturating_sub(self.in_flight);
+        if connection.submits_at_once() && room > 0 && queue.is_empty() {
+            return false;
+        }
+        let size_in_flight = || connection.size_in_flight(frame);
+        if size <= SMALL_MAX_BYTES && size_in_flight() <= SMALL_MAX_BYTES {
+            return false;
+        }
+        if !connection.submits_at_once() {
+            return true;
+        }
+        let share =
+            if self.in_flight < usize::MAX { share_of_in_flight_bytes(self.service) } else { 0 };
+        let own_room = share.saturating_sub(connection.in_flight_bytes());
+        !queue.admit(connection.id(), (room, own_room), now, size_in_flight)
     }
 
     /// Whether the client's address may have the session that a connect request asks for.
@@ -401,6 +428,9 @@ impl WatchTableAccess for LazyWatchTableLock<'_> {
 const FRAMES_MAX: usize = 128;
 /// A write of at most this size, with its identities, never waits for other connections' writes.
 const SMALL_MAX_BYTES: usize = 4096;
+/// A connection may pipeline this much even if its share is smaller. `globalOutstandingLimit`
+/// bounds the sum.
+const PIPELINED_MIN_BYTES: usize = 16 << 10;
 /// Offset in a connect request, after the protocol version.
 const LAST_ZXID_AT: usize = 4;
 /// Offset in a connect request, after the protocol version, the last zxid and the timeout.

@@ -319,6 +319,7 @@ impl ConnectionTask {
             self.count_abandoned_session(connection);
             (connection.session(), connection.last_heard())
         };
+        server_state.inbox.large_writes.leave(id);
         server_state.hub.table.remove(id);
         accounting::record_closed_connection(server_state, &self.entry);
         server_state.hub.remove_connection_watches(id);
