@@ -252,14 +252,26 @@ fn multi(client: &mut Client, operations: Vec<Request>) -> Result<Vec<i32>> {
 fn a_multi_rejects_operations_that_are_invalid_alone() -> Result<()> {
     check(|_, client| {
         let good = || create_with(OpCode::Create, "/good", 0);
-        for ttl in [3_600_000, -1] {
-            let errors = multi(client, vec![good(), create_ttl("/a", 0, ttl)])?;
+        for (path, ttl) in [("/a", 3_600_000), ("/a", -1), ("/missing/a", 0)] {
+            let errors = multi(client, vec![good(), create_ttl(path, 0, ttl)])?;
             ensure!(errors == [0, BAD_ARGUMENTS], "ttl {ttl}: {errors:?}");
         }
         let fields =
             vec!["/a".into(), RequestField::Null, RequestField::Null, RequestField::Int(0)];
+        let last = client.last_zxid;
         let errors = multi(client, vec![Request::new(OpCode::Create, fields), good()])?;
         ensure!(errors == [INVALID_ACL, -2], "{errors:?}");
+        ensure!(client.call_ok(good())?.0.zxid == last + 2, "the multi has its own zxid");
+        Ok(())
+    })
+}
+
+#[test]
+fn sync_echoes_an_emoji_as_utf_8() -> Result<()> {
+    check(|_, client| {
+        let path = "/\u{1f600}";
+        let (_, body) = client.call_ok(Request::new(OpCode::Sync, vec![path.into()]))?;
+        ensure!(Reader::new(&body).buffer()? == Some(path.as_bytes()), "{body:?}");
         Ok(())
     })
 }
