@@ -40,7 +40,7 @@ mod watches;
 #[cfg(test)]
 mod tests;
 
-pub use admission::WriteLimits;
+pub use admission::{WriteLimits, ephemeral_memory};
 pub use broadcast::Proposal;
 pub use clients::{ClientConnections, NoClients};
 pub use config::{Config, LocalSessionMode, ReaperConfig};
@@ -56,7 +56,7 @@ pub use keeper::{
     ApplyContext, EngineRequests, Keeper, LinkToClose, MemberFileSettings, ReplicaMessage, replay,
 };
 pub use members::{ReconfigContext, ReconfigContextFn};
-pub use prepare::FEW_OPERATIONS_BYTES;
+pub use prepare::{FEW_OPERATIONS_BYTES, SubRequest, decode_multi};
 pub use session::{
     SessionIdGenerator, SessionLiveness, SessionLocation, SessionOwner, SessionTracker, password,
 };
@@ -65,4 +65,4 @@ pub use submission::{
     ClientIdentities, SubmissionKind, SubmissionOrigin, SubmissionQueue, SubmittedRequest,
 };
 pub use throttle::{ConnectThrottle, ThrottleConfig};
-pub use watches::{WatchTable, WatchUsage};
+pub use watches::{WatchTable, WatchUsage, watch_memory};

@@ -9,7 +9,7 @@
 mod removal;
 mod usage;
 
-pub use usage::WatchUsage;
+pub use usage::{WatchUsage, watch_memory};
 
 use base::ConnectionId;
 use metrics::{Distribution, Metrics};

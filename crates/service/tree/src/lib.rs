@@ -56,10 +56,10 @@ pub use digest::{PartialNodeDigest, digest_of};
 pub use growth::{
     GrowthTally, SUBTREE_DEPTH_MAX, SUBTREE_PATH_MAX, containing_subtrees, parent_path,
 };
-pub use memory::{EphemeralUsage, NODE_MEMORY, acl_memory};
+pub use memory::{EphemeralUsage, NODE_MEMORY, SESSION_MEMORY, acl_memory};
 pub use partial_backup::PartialBackupMarker;
 pub use quota::{QUOTA_ROOT, Quota, QuotaLimits, QuotaUsage};
 pub use reserve::PrefaultedMemory;
 pub use restore::{RestoreError, TreeBuilder};
-pub use tree::{Config, NodeHandle, Tree};
+pub use tree::{Config, NodeHandle, Tree, node_size};
 pub use walk::SnapshotTraversal;

@@ -60,4 +60,4 @@ pub const fn acl_memory(entries: usize, encoded_size: usize) -> usize {
 /// The memory of a znode apart from its path and data: its record, digest and index entries.
 pub const NODE_MEMORY: usize = 128;
 /// The memory of a session in the tree and in the member's table of deadlines.
-const SESSION_MEMORY: usize = 256;
+pub const SESSION_MEMORY: usize = 256;

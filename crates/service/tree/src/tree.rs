@@ -474,7 +474,8 @@ impl Tree {
 
 /// A node's contribution to the approximate size. Path characters are counted in UTF-16, as in
 /// ZooKeeper.
-pub(crate) fn node_size(path: &str, data: Option<&[u8]>) -> u64 {
+#[must_use]
+pub fn node_size(path: &str, data: Option<&[u8]>) -> u64 {
     let characters = if path.is_ascii() { path.len() } else { path.encode_utf16().count() };
     characters as u64 + data_size(data)
 }

@@ -303,7 +303,8 @@ fn small_write_max(limits: &WriteLimits) -> usize {
 
 /// What ephemeral znodes count toward their limits. Their data does not count, because it adds
 /// nothing to the work of ending their session.
-pub(crate) fn ephemeral_memory(usage: EphemeralUsage) -> usize {
+#[must_use]
+pub fn ephemeral_memory(usage: EphemeralUsage) -> usize {
     usage.bytes + usage.count * NODE_MEMORY
 }
 

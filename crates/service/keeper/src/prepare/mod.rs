@@ -15,8 +15,8 @@ mod reconfig;
 mod session;
 
 pub(crate) use changes::PendingChanges;
-pub use multi::FEW_OPERATIONS_BYTES;
-pub(crate) use multi::{SubRequest, creates_ephemeral, decode_multi, pending_memory};
+pub use multi::{FEW_OPERATIONS_BYTES, SubRequest, decode_multi};
+pub(crate) use multi::{creates_ephemeral, pending_memory};
 pub(crate) use reconfig::{added_second_voter, next_members};
 
 use crate::{ClientIdentities, Config, ReconfigContextFn};

@@ -9,7 +9,8 @@ use wire::{
 };
 
 /// A decoded operation of a multi.
-pub(crate) enum SubRequest<'a> {
+#[allow(missing_docs, reason = "each variant is named after its request")]
+pub enum SubRequest<'a> {
     Create(OpCode, CreateRequest<'a>),
     Delete(DeleteRequest<'a>),
     SetData(SetDataRequest<'a>),
@@ -19,7 +20,7 @@ pub(crate) enum SubRequest<'a> {
 impl<'a> SubRequest<'a> {
     /// Decodes the operation with this number. Fails if it is not allowed in a multi.
     #[inline]
-    pub(crate) fn decode(number: i32, r: &mut Reader<'a>) -> Result<SubRequest<'a>, Error> {
+    pub fn decode(number: i32, r: &mut Reader<'a>) -> Result<SubRequest<'a>, Error> {
         Ok(match OpCode::from_number(number) {
             Some(op @ (OpCode::Create | OpCode::Create2 | OpCode::CreateContainer)) => {
                 // Inside a multi the flags are validated during decoding.
@@ -198,7 +199,7 @@ pub(crate) fn creates_ephemeral(op: OpCode, body: &[u8], length_max: usize) -> b
 }
 
 /// Decodes all operations. One that cannot be decoded makes the whole request malformed.
-pub(crate) fn decode_multi(request: Reader<'_>) -> Result<Vec<SubRequest<'_>>, Error> {
+pub fn decode_multi(request: Reader<'_>) -> Result<Vec<SubRequest<'_>>, Error> {
     let mut ops = MultiIter::new(request);
     let mut requests = Vec::with_capacity(REQUESTS_EXPECTED);
     while let Some(number) = ops.next_op()? {

@@ -66,8 +66,14 @@ impl WatchTable {
 
 impl WatchSet {
     fn memory_bytes(&self) -> usize {
-        self.path_bytes + self.paths.len() * PATH_BYTES + self.watches * WATCH_BYTES
+        watch_memory(self.paths.len(), self.path_bytes, self.watches)
     }
+}
+
+/// The memory of `watches` watches on `paths` distinct paths, whose total length is `path_bytes`.
+#[must_use]
+pub const fn watch_memory(paths: usize, path_bytes: usize, watches: usize) -> usize {
+    path_bytes + paths * PATH_BYTES + watches * WATCH_BYTES
 }
 
 /// The memory of a watched path besides its text: the allocation's header, and an entry in a hash

@@ -157,7 +157,11 @@ impl AdmissionLimits {
 /// The configured connection limit, lowered if the limit on open files allows fewer connections.
 /// Without this cap, a flood of connections could use up the file descriptors that the journal and
 /// snapshots need.
-fn connections_max(configured: Option<u32>, files: Option<u64>, workers: usize) -> Option<u32> {
+pub(crate) fn connections_max(
+    configured: Option<u32>,
+    files: Option<u64>,
+    workers: usize,
+) -> Option<u32> {
     let room = files.map(|files| {
         let left = files.saturating_sub(FILES_PER_WORKER * workers as u64);
         left - FILES_RESERVED.min(left / 2)
