@@ -7,6 +7,7 @@
 
 mod access;
 mod audit;
+mod implausible;
 mod sasl;
 mod tls;
 mod web;
@@ -35,7 +36,7 @@ pub(crate) fn build_config(
     let (clients, ensemble) = ensemble::read_ensemble(settings, outside, &storage.data_dir);
     settings.mark_ensemble_member();
     let (listen, second) = client_ports(settings, clients, file);
-    Config {
+    let config = Config {
         storage,
         listen,
         sessions: build_session_timeouts(settings),
@@ -60,7 +61,9 @@ pub(crate) fn build_config(
         web: web::build_http(settings),
         audit: audit::build_audit(settings),
         ensemble,
-    }
+    };
+    implausible::warn_of_implausible_values(settings, &config);
+    config
 }
 
 fn build_storage(settings: &mut ResolvedSettings, outside: &ExternalInputs<'_>) -> StorageConfig {

@@ -131,6 +131,6 @@ pub(crate) fn split_into_words(fragments: &[LocatedText]) -> Vec<LocatedWord> {
         .collect()
 }
 
-fn is_quoted(value: &str) -> bool {
+pub(crate) fn is_quoted(value: &str) -> bool {
     value.len() > 1 && ['"', '\''].iter().any(|q| value.starts_with(*q) && value.ends_with(*q))
 }

@@ -12,6 +12,7 @@ use crate::keys::{DefaultValue, KeySpelling, KeySupport, ValueType};
 
 mod dispositions;
 mod ensemble;
+mod implausible;
 mod logins;
 mod samples;
 mod sources;
@@ -279,8 +280,9 @@ fn schemes_that_cannot_be_enforced_are_refused() {
     check(
         "enforce.auth.schemes=sasl",
         expect![[r#"
-        accepted
-    "#]],
+            accepted
+            zoo.cfg line 3: enforce.auth.schemes=sasl: has no effect without enforce.auth.enabled=true
+        "#]],
     );
     let auth = config("enforce.auth.enabled=true\nenforce.auth.schemes=digest, ip").auth;
     let schemes = BTreeSet::from(["digest".to_owned(), "ip".to_owned()]);

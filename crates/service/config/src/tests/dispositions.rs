@@ -15,6 +15,8 @@ fn sample(key: &KeyDefinition) -> String {
         ValueType::Int { max: 65_535, .. } => "4321",
         ValueType::Int { min: 3, max: 3, .. } => "3",
         ValueType::Int { .. } if key.name == "quorate.paxos.writeQuorum" => "3",
+        ValueType::Int { .. } if key.name == "syncLimit" => "7",
+        ValueType::Int { .. } if key.name == "quorate.memoryBudget" => "123m",
         ValueType::Int { .. } => "12345",
         ValueType::Ratio | ValueType::Decimal => "0.5",
         ValueType::StrictBool | ValueType::LenientBool => match key.fallback {
@@ -27,6 +29,11 @@ fn sample(key: &KeyDefinition) -> String {
         ValueType::Path => "/sample/path",
         ValueType::Address => "sample.example",
         ValueType::Csv if key.name.ends_with("enabledProtocols") => "TLSv1.2",
+        ValueType::Csv if key.name == "4lw.commands.whitelist" => "ruok",
+        ValueType::Text if key.name == "X509AuthenticationProvider.superUser" => "CN=sample",
+        ValueType::Secret if key.name.ends_with("superDigest") => {
+            "super:lK75jTNcA+U9vtVEw5vB51mj/w4="
+        }
         ValueType::Csv => "digest",
         ValueType::Choice(words) => words.last().expect("a choice has words"),
         ValueType::Text | ValueType::Secret => "sample",

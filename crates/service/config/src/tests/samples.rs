@@ -76,10 +76,11 @@ fn prefixed_keys_in_the_file_are_ignored_as_in_zookeeper() {
     check(
         lines,
         expect![[r#"
-        accepted
-        zoo.cfg line 3: zookeeper.readonlymode.enabled: has no effect: ZooKeeper adds that prefix to the keys of this file itself; write readonlymode.enabled instead
-        zoo.cfg line 4: zookeeper.jute.maxbuffer: has no effect: ZooKeeper adds that prefix to the keys of this file itself; write jute.maxbuffer instead
-    "#]],
+            accepted
+            zoo.cfg line 3: zookeeper.readonlymode.enabled: has no effect: ZooKeeper adds that prefix to the keys of this file itself; write readonlymode.enabled instead
+            zoo.cfg line 4: zookeeper.jute.maxbuffer: has no effect: ZooKeeper adds that prefix to the keys of this file itself; write jute.maxbuffer instead
+            zoo.cfg line 5: jute.maxbuffer=7: the unit is bytes, so all but the smallest requests are refused
+        "#]],
     );
     let config = config(lines);
     assert!(!config.features.read_only_mode);

@@ -134,6 +134,7 @@ fn the_last_duplicate_entry_wins_with_a_warning() {
         expect![[r#"
             accepted
             zoo.cfg line 5: tickTime: already set in line 3; the last value is used
+            zoo.cfg line 5: tickTime=5: the unit is milliseconds, not seconds
             zoo.cfg line 6: snapCount: already set in line 4; the last value is used
         "#]],
     );
