@@ -1,6 +1,8 @@
 //! Work on the data directory, and checks that run beside the member.
 
 pub(crate) mod bootstrap;
+pub(crate) mod capacity;
+pub(crate) mod data_size;
 pub(crate) mod disk_probe;
 pub(crate) mod disk_space;
 pub(crate) mod export;

@@ -49,9 +49,12 @@ mod worker;
 pub use admin::handle::{Health, ServerHandle};
 pub use admin::server_view::{MetricsSnapshot, ServerView};
 pub use jobs::bootstrap::permit_bootstrap;
+pub use jobs::capacity::{CapacityLimits, connections_for_files};
+pub use jobs::data_size::{DataSize, StoredData, estimate_stored_data};
 pub use jobs::export::ExportedSnapshot;
 pub use jobs::migration::{LockedServerData, MigrationError};
 pub use jobs::restore::RestoreError;
+pub use keeper::{ephemeral_memory, watch_memory};
 pub use node::EngineKind;
 pub use node::migration::{DataSummary, MigrationReport, SurvivorData, SurvivorLogPosition};
 pub use peers::other_members::MemberProbeResults;
@@ -67,6 +70,7 @@ pub use settings::start_error::StartError;
 pub use state::rate_limits::RateLimitKey;
 pub use status::audit::write_audit;
 pub use storage::{LockError, StdDisk, StdFile};
+pub use tree::EphemeralUsage;
 
 #[cfg(test)]
 mod tests;

@@ -2,10 +2,10 @@
 //! it in addition to the live tree.
 
 use super::RestoreError;
+use crate::jobs::data_size::snapshot_memory;
 use crate::process::memory::memory_for_tree_copy;
 use std::path::Path;
-use storage::{Compression, Error, SnapshotItem, SnapshotReader, StdDisk};
-use tree::{NODE_MEMORY, acl_memory};
+use storage::{Compression, Error};
 
 /// Scans a snapshot without keeping its data, and compares the memory that its tree would need with
 /// `tree_bytes_max` and with the available memory.
@@ -23,15 +23,7 @@ pub(super) fn check_snapshot_fits(
         }
         super::invalid_snapshot_error(file, error.to_string())
     };
-    let mut reader = SnapshotReader::open(&StdDisk, file, compression).map_err(bad)?;
-    let mut needed = 0;
-    while let Some(item) = reader.next_item().map_err(bad)? {
-        if let SnapshotItem::Node(node) = item {
-            needed += node.path.len() + node.data.map_or(0, <[u8]>::len) + NODE_MEMORY;
-        } else if let SnapshotItem::Acl(_, acl) = item {
-            needed += acl_memory(acl.len(), acl.encoded_size());
-        }
-    }
+    let needed = snapshot_memory(file, compression).map_err(bad)?;
     // A full tree is slightly above the limit, and its snapshot must remain restorable.
     if needed > tree_bytes_max.saturating_add(tree_bytes_max / 8) {
         return Err(RestoreError::Bad(format!(
