@@ -2,10 +2,13 @@
 
 mod probe;
 mod survey;
+mod usage;
 mod verdict;
 
 pub(crate) use probe::{MemberPollReport, fuzz_parsers};
 pub use survey::StatusPorts;
+pub(crate) use usage::fuzz_parsers as fuzz_usage_parsers;
+pub use usage::{Omission, PathsBySession, ServerUsage, UsagePort};
 pub use verdict::{EnsembleStatus, LinkState, MemberLink, MemberState};
 
 use crate::access::Caller;

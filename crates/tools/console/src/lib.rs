@@ -2,7 +2,8 @@
 //!
 //! The page in `pages` calls the functions in the table in `api.rs`. `quorate console` serves all
 //! views; an agent serves the registry's view at `/ui`. `quorate ensemble` gets the verdict of the
-//! ensemble view through [`StatusPorts::poll_status`].
+//! ensemble view through [`StatusPorts::poll_status`], and `quorate serve --check` asks a server
+//! through [`UsagePort::poll_usage`].
 //!
 //! # Invariants
 //!
@@ -31,7 +32,10 @@ mod value;
 #[cfg(test)]
 mod tests;
 
-pub use ensemble::{EnsembleStatus, LinkState, MemberLink, MemberState, StatusPorts};
+pub use ensemble::{
+    EnsembleStatus, LinkState, MemberLink, MemberState, Omission, PathsBySession, ServerUsage,
+    StatusPorts, UsagePort,
+};
 pub use servers::EnsembleEndpoints;
 pub use upstream::{HttpUpstream, UpstreamApi, UpstreamFuture};
 
@@ -97,6 +101,7 @@ impl Console {
 pub fn fuzz_all_parsers(bytes: &[u8]) {
     let text = String::from_utf8_lossy(bytes);
     ensemble::fuzz_parsers(&text);
+    ensemble::fuzz_usage_parsers(&text);
     sessions::fuzz_parsers(&text);
     drop(tree::parse_file(&text));
     names::contains(&text, "text");

@@ -86,6 +86,15 @@ impl ServerEndpoint {
         word: Word,
         argument: &[u8],
     ) -> io::Result<FourLetterResponse> {
+        self.send_four_letter_word_within(word, argument, WORD_TIME_MAX).await
+    }
+
+    pub(crate) async fn send_four_letter_word_within(
+        &self,
+        word: Word,
+        argument: &[u8],
+        time_max: Duration,
+    ) -> io::Result<FourLetterResponse> {
         let request = [word.name().as_bytes(), argument].concat();
         let exchange = async {
             let socket = TcpStream::connect((self.host.name.as_str(), self.host.port)).await?;
@@ -96,8 +105,10 @@ impl ServerEndpoint {
                 None => write_then_read(socket, &request).await,
             }
         };
-        let late = |_| io::Error::new(io::ErrorKind::TimedOut, "no response within 1.5 s");
-        let text = tokio::time::timeout(WORD_TIME_MAX, exchange).await.map_err(late)??;
+        let seconds = time_max.as_secs_f32();
+        let late =
+            |_| io::Error::new(io::ErrorKind::TimedOut, format!("no response within {seconds} s"));
+        let text = tokio::time::timeout(time_max, exchange).await.map_err(late)??;
         Ok(match text {
             _ if text.is_empty() => FourLetterResponse::UnknownWord,
             _ if text.starts_with(NOT_SERVING) => FourLetterResponse::NotServing,

@@ -8,7 +8,10 @@ mod locks;
 mod session_list;
 
 pub(crate) use locks::{list_locks, lock_detail};
-pub(crate) use session_list::{SessionListCache, fuzz_parsers};
+pub(crate) use session_list::{
+    DUMP_MAX, SessionListCache, fuzz_parsers, parse_cons_line, parse_ephemerals,
+    parse_session_paths,
+};
 
 use crate::access::Caller;
 use crate::api::access::FailureKind;
@@ -93,16 +96,13 @@ async fn fetch_watches(
         return Ok(serde_json::from_str(&text).unwrap_or_default());
     }
     // `wchc` lists the watches of all sessions, and blocks the server meanwhile.
-    let is_small =
-        report.and_then(|it| it.status.watches).is_some_and(|it| it <= session_list::DUMP_MAX);
+    let is_small = report.and_then(|it| it.status.watches).is_some_and(|it| it <= DUMP_MAX);
     if is_small
         && let Ok(FourLetterResponse::Text(text)) =
             server.send_four_letter_word(Word::Wchc, &[]).await
     {
         hints.push("This server does not report watches on children.".to_owned());
-        let paths = session_list::parse_session_paths(&text)
-            .into_iter()
-            .filter(|(session, _)| *session == id);
+        let paths = parse_session_paths(&text).into_iter().filter(|(session, _)| *session == id);
         let watch = |path| WatchListEntry { path, kind: "data".to_owned() };
         return Ok(paths.flat_map(|(_, paths)| paths).map(watch).collect());
     }

@@ -37,7 +37,7 @@ fn the_page_has_the_types_of_the_json() {
 }
 
 /// Fragments of the responses to four-letter words.
-const FRAGMENTS: &str = "(Zxid: |0x|dataDirSize=|membership: |ephemeral nodes dump:|sid=|[-\\]\\[(),:/19f\u{e9}\0\t\n])*";
+const FRAGMENTS: &str = "(Zxid: |0x|dataDirSize=|membership: |ephemeral nodes dump:|sid=|zk_|[-\\]\\[(),:/19f\u{e9}\0\t\n])*";
 
 proptest::proptest! {
     #[test]

@@ -117,11 +117,10 @@ impl SessionList {
     }
 
     fn add_dump(&mut self, text: &str) {
-        let (sessions, rest) = text.split_once("\nephemeral nodes dump:\n").unwrap_or((text, ""));
+        let sessions = text.split_once(EPHEMERALS_HEADING).map_or(text, |(first, _)| first);
         let ids =
             sessions.lines().filter_map(|line| parse_session_id(line.split_whitespace().next()?));
-        let ephemerals = rest.split_once("\nConnections dump:").map_or(rest, |(first, _)| first);
-        self.ephemerals = parse_session_paths(ephemerals).into_iter().collect();
+        self.ephemerals = parse_ephemerals(text).into_iter().collect();
         for id in ids.chain(self.ephemerals.keys().copied()) {
             self.sessions
                 .entry(id)
@@ -144,7 +143,7 @@ fn whitelist_hint(what: &str, word: Word) -> String {
 }
 
 /// Parses a line of `cons`, such as ` /10.0.0.1:4711[1](queued=0,recved=2,sid=0x1,lop=PING)`.
-fn parse_cons_line(line: &str, server: &str) -> Option<(i64, Session)> {
+pub(crate) fn parse_cons_line(line: &str, server: &str) -> Option<(i64, Session)> {
     let (head, fields) = line.trim().strip_suffix(')')?.split_once('(')?;
     let client = head.rsplit_once('[')?.0.rsplit('/').next().map(str::to_owned);
     let mut session = Session { client, server: Some(server.to_owned()), ..Session::default() };
@@ -161,8 +160,14 @@ fn parse_cons_line(line: &str, server: &str) -> Option<(i64, Session)> {
     Some((parse_session_id(&session.id)?, session))
 }
 
+/// The ephemeral znodes of each session in a response to `dump`.
+pub(crate) fn parse_ephemerals(dump: &str) -> Vec<(i64, Vec<String>)> {
+    let rest = dump.split_once(EPHEMERALS_HEADING).map_or("", |(_, rest)| rest);
+    parse_session_paths(rest.split_once("\nConnections dump:").map_or(rest, |(first, _)| first))
+}
+
 /// Parses the format of `dump` and `wchc`: a session id, then its paths, each after a tab.
-pub(super) fn parse_session_paths(text: &str) -> Vec<(i64, Vec<String>)> {
+pub(crate) fn parse_session_paths(text: &str) -> Vec<(i64, Vec<String>)> {
     let mut groups: Vec<(i64, Vec<String>)> = Vec::new();
     for line in text.lines() {
         match (line.strip_prefix('\t'), groups.last_mut()) {
@@ -184,11 +189,12 @@ pub(crate) fn fuzz_parsers(text: &str) {
     SessionList { sessions, ..SessionList::default() }.add_dump(text);
 }
 
+const EPHEMERALS_HEADING: &str = "\nephemeral nodes dump:\n";
 const LIFETIME_MIN: Duration = Duration::from_secs(5);
 const LIFETIME_PER_ENTRY: Duration = Duration::from_micros(1_500);
 /// The console asks a server to list its ephemeral znodes or watches only if there are at most this
 /// many.
-pub(super) const DUMP_MAX: u64 = 200_000;
+pub(crate) const DUMP_MAX: u64 = 200_000;
 
 #[cfg(test)]
 mod tests {
