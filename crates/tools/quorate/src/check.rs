@@ -1,23 +1,36 @@
-//! `quorate serve --check`: reads every file that startup reads, except the data, and prints the
-//! settings. It listens on no port, takes no lock and writes nothing, so it can be used while the
-//! server is running.
+//! `quorate serve --check`: reads every file that startup reads, prints the settings, and says
+//! whether the data and the clients fit the server's limits. It listens on no port, takes no lock
+//! and writes nothing, so it can be used while the server is running.
+//!
+//! Only the settings go to stdout, and only the configuration decides the exit code.
 
+mod capacity;
 mod ports;
+mod watches;
+mod workload;
 
-use crate::serve::{BAD_CONFIG, fail};
+use crate::serve::{Arguments, BAD_CONFIG, fail};
 use config::{EffectiveSetting, LoadedConfig};
 use std::io::{self, Write};
 use std::process::ExitCode;
+use workload::{RunningServer, Workload};
 
-pub(crate) fn run(loaded: &LoadedConfig) -> ExitCode {
+pub(crate) fn run(arguments: &Arguments, loaded: &LoadedConfig) -> ExitCode {
+    let (config, client_file) = (&loaded.config, arguments.client_configuration.as_deref());
+    let running =
+        arguments.running.as_deref().map(|it| RunningServer::new(it, client_file, config));
+    let running = match running.transpose() {
+        Ok(running) => running,
+        Err(error) => return fail(BAD_CONFIG, &format!("--running: {error}")),
+    };
     // The result of the check is reported even if stdout has been closed.
     let _ = print_settings(&loaded.effective);
     loaded.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-    let of_server = server::check_startup(&loaded.config).into_iter();
+    capacity::report(config, &Workload::collect(config, running.as_ref()));
+    let of_server = server::check_startup(config).into_iter();
     let of_server = of_server.map(|error| (error.exit_code(), error.to_string()));
-    let of_http = crate::admin::check_certs_and_tokens(&loaded.config).into_iter();
-    let others =
-        of_http.map(|error| error.to_string()).chain(ports::find_port_problems(&loaded.config));
+    let of_http = crate::admin::check_certs_and_tokens(config).into_iter();
+    let others = of_http.map(|error| error.to_string()).chain(ports::find_port_problems(config));
     let errors = of_server.chain(others.map(|text| (BAD_CONFIG, text)));
     let codes: Vec<ExitCode> = errors.map(|(code, text)| fail(code, &text)).collect();
     codes.first().copied().unwrap_or_else(|| {

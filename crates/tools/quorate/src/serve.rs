@@ -30,9 +30,17 @@ pub(crate) struct Arguments {
     /// followed by `tickTime maxClientCnxns`
     #[arg(value_name = "ZOO_CFG | CLIENT_PORT DATA_DIR", num_args = 0..=4)]
     pub(crate) positional: Vec<String>,
-    /// Validate the configuration and its files, print each setting with its source, and exit
+    /// Validate the configuration, print each setting with its source, estimate whether the data
+    /// fits in memory, and exit
     #[arg(long)]
     pub(crate) check: bool,
+    /// With --check: also check the watches and connections of this running ZooKeeper or Quorate
+    /// server, through its client port or its admin server
+    #[arg(long, value_name = "HOST:PORT | URL", requires = "check")]
+    pub(crate) running: Option<String>,
+    /// ZooKeeper client properties file, for TLS to the server in --running
+    #[arg(long, value_name = "FILE", requires = "running")]
+    pub(crate) client_configuration: Option<PathBuf>,
     /// Directory that contains zookeeper-env.sh and java.env; overrides ZOOCFGDIR
     #[arg(long, value_name = "DIR")]
     pub(crate) config_dir: Option<PathBuf>,
@@ -105,7 +113,7 @@ pub(crate) fn run(arguments: &Arguments) -> ExitCode {
     };
     if arguments.check {
         return logging::with_stderr_logging(arguments.log_level.as_deref(), || {
-            check::run(&loaded)
+            check::run(arguments, &loaded)
         });
     }
     let log = LogSettings {

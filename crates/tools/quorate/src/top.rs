@@ -9,6 +9,8 @@ mod admin_client;
 mod table;
 mod view;
 
+pub(crate) use table::format_size;
+
 use admin_client::AdminClients;
 use base::SessionId;
 use clap::{Args, Subcommand, ValueEnum};

@@ -4,6 +4,7 @@
 
 #[cfg(feature = "registry")]
 mod agents;
+mod checks;
 mod configuration;
 mod files;
 mod groups;

@@ -72,7 +72,7 @@ fn format_row(numbers: &[&str], name: &str) -> String {
     format!("{}  {}\n", numbers.join(" "), escape_unprintable(name))
 }
 
-fn format_size(bytes: u64) -> String {
+pub(crate) fn format_size(bytes: u64) -> String {
     let power = (bytes.max(1).ilog2() / 10).min(3);
     let tenths = (u128::from(bytes) * 10) >> (10 * power);
     match ["B", "KiB", "MiB", "GiB"][power as usize] {
