@@ -7,6 +7,7 @@ import contextlib
 import dataclasses
 import functools
 import itertools
+import time
 from collections.abc import Callable, Iterator, Sequence
 
 import wire
@@ -18,6 +19,8 @@ from rounds import table
 
 # The number of znodes under one parent, and of those that the watches are set on.
 CHILDREN, WATCHED = 1000, 150_000
+# With a full heap, a JVM can collect garbage for minutes. A server stalls if it grows by less than this in that time.
+STALL_GROWTH, STALL_SECONDS = 0.001, 20
 
 
 def path(number: int) -> str:
@@ -25,13 +28,18 @@ def path(number: int) -> str:
 
 
 def count_accepted(session: wire.Session, requests: Iterator[wire.Request], depth: int, accepted: set[str]) -> int:
-    """Sends requests until the server refuses one, or does not respond."""
-    count = 0
+    """Sends requests until the server refuses one, does not respond, or stalls."""
+    count = earlier_count = 0
+    checked_at = time.monotonic()
     with contextlib.suppress(OSError):
         for outcome in session.pipeline(requests, depth):
             if outcome not in accepted:
                 break
             count += 1
+            if time.monotonic() > checked_at + STALL_SECONDS:
+                if count < earlier_count * (1 + STALL_GROWTH):
+                    break
+                earlier_count, checked_at = count, time.monotonic()
     return count
 
 

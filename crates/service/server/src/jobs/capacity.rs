@@ -41,7 +41,7 @@ impl CapacityLimits {
             memory_source: settings.memory.source,
             tree_bytes: writes.tree_bytes,
             watch_bytes: held.watch_bytes,
-            tree_and_watch_bytes: writes.tree_bytes.saturating_add(held.watch_bytes),
+            tree_and_watch_bytes: settings.memory_pool().tree_and_watch_bytes(),
             session_watch_bytes: held.connection.watch_bytes,
             ephemeral_bytes: writes.ephemeral_bytes,
             session_ephemeral_bytes: writes.session_ephemeral_bytes,

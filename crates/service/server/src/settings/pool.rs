@@ -26,7 +26,7 @@ impl PoolShares {
 /// The pool, and the limits that the operator has configured.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MemoryPool {
-    pub(crate) bytes: usize,
+    bytes: usize,
     tree: Option<u64>,
     watches: Option<u64>,
     buffers: Option<u64>,
@@ -50,6 +50,12 @@ impl MemoryPool {
     /// The limits of a server that holds nothing.
     pub(crate) fn highest_limits(&self) -> PoolShares {
         self.limits(PoolShares::default())
+    }
+
+    /// What the tree and the watches may take together.
+    pub(crate) fn tree_and_watch_bytes(&self) -> usize {
+        let [tree, watches] = [self.tree, self.watches].map(|it| size_or_default(it, 0));
+        self.bytes.max(tree.saturating_add(watches))
     }
 
     /// The limits while this much is in use. Buffers get only half of what is free, because it
