@@ -108,7 +108,8 @@ def wiped_member(quorate: str, system: str, case: Case, far: Sequence[str]) -> I
         late.command = [*far, *late.command]
         for member in servers.members:
             member.start()
-        servers.wait("all members serve", lambda: can_write(late))
+        # A member does not vote until it has caught up once.
+        servers.wait("all members serve", lambda: can_write(late) and all(can_write(it, NEAR) for it in near))
         late.kill()
         late.erase()
         servers.wait("two members serve", lambda: all(can_write(member, NEAR) for member in near))

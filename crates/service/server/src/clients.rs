@@ -4,4 +4,3 @@ pub(crate) mod connection;
 pub(crate) mod listener;
 pub(crate) mod pacing;
 pub(crate) mod threads;
-pub(crate) mod write_queue;

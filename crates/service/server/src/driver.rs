@@ -38,6 +38,7 @@ mod round_metrics;
 mod transfer_meter;
 mod transfers;
 mod tree_source;
+mod write_queue;
 
 pub(crate) use commit_mode::{JournalCommitMode, SLOW_COMMIT};
 pub(crate) use deadline::MemberTimerDeadline;

@@ -7,7 +7,7 @@
 //! Guarantee: the requests of each connection stay in order. The events of all links stay in order
 //! too.
 
-use crate::clients::write_queue::LargeWriteQueue;
+use super::write_queue::LargeWriteQueue;
 use crate::peers::{LinkEvent, LinkEventSink};
 use crate::process::sync::lock;
 use keeper::SubmissionQueue;
