@@ -3,14 +3,17 @@
 //! The writes in flight may change whether this write succeeds, so the estimate assumes that it
 //! does. A write that is malformed costs nothing, and fails later with its own error.
 
-use super::{ClientWrite, FailedMultiOp, LimitViolation, WriteAdmission, WriteLimitKind};
+use super::{
+    ClientWrite, FailedMultiOp, LimitViolation, SMALL_COST_MAX, WriteAdmission, WriteLimitKind,
+};
 use crate::Config;
 use crate::prepare::{SubRequest, decode_multi};
 use jute::{Decode, Reader};
 use std::ops::{AddAssign, SubAssign};
-use tree::{NODE_MEMORY, Tree, acl_memory};
+use tree::{NODE_MEMORY, NodeHandle, Tree, acl_memory};
 use wire::{
-    CreateMode, CreateRequest, DeleteRequest, EncodedAclList, OpCode, SetAclRequest, SetDataRequest,
+    CreateMode, CreateRequest, DeleteRequest, EncodedAclList, OpCode, SetAclRequest,
+    SetDataRequest, ZnodeLifetime,
 };
 
 /// What a write adds, in bytes.
@@ -24,11 +27,13 @@ pub(super) struct WriteCost {
     pub(super) extra_work: usize,
 }
 
-/// Whether the server itself frees what a write adds.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// What frees the memory that a write adds. A multi counts as the last variant that it has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum GrowthLifetime {
-    /// The write adds only ephemeral znodes and containers.
-    Temporary,
+    /// The server deletes a container after its last child.
+    Container,
+    /// The server deletes ephemeral znodes with their session.
+    Session,
     Lasting,
 }
 
@@ -75,7 +80,7 @@ impl WriteCostCheck<'_> {
         let mut reader = Reader::with_length_max(body, self.config.field_size_max);
         let txn_size = TXN_OVERHEAD + body.len();
         let lifetime =
-            if op == OpCode::SetAcl { GrowthLifetime::Lasting } else { GrowthLifetime::Temporary };
+            if op == OpCode::SetAcl { GrowthLifetime::Lasting } else { GrowthLifetime::Container };
         let mut totals =
             RequestCostTotals { cost: WriteCost::default(), freed: 0, txn_size, lifetime };
         let added = if op == OpCode::Multi {
@@ -150,7 +155,8 @@ impl WriteCostCheck<'_> {
                     data_size(*data).saturating_sub(self.existing_data_size(path).unwrap_or(0));
                 totals.cost.growth += growth;
                 if growth > 0 {
-                    totals.lifetime = GrowthLifetime::Lasting;
+                    let lifetime = self.data_lifetime(path, data_size(*data), totals);
+                    totals.lifetime = totals.lifetime.max(lifetime);
                 }
                 self.add_recount_work(path, totals);
             }
@@ -171,7 +177,9 @@ impl WriteCostCheck<'_> {
         self.add_acl_cost(request.acl, totals)?;
         self.add_recount_work(&request.path, totals);
         totals.txn_size += suffix;
-        if !mode.ephemeral && !mode.container {
+        if mode.ephemeral {
+            totals.lifetime = totals.lifetime.max(GrowthLifetime::Session);
+        } else if !mode.container {
             totals.lifetime = GrowthLifetime::Lasting;
         }
         totals.cost.ephemeral += if mode.ephemeral { node } else { 0 };
@@ -190,13 +198,27 @@ impl WriteCostCheck<'_> {
         Ok(())
     }
 
-    /// The size of a znode's data, if the znode exists. Far from the tree's limit, the estimate is
-    /// not worth the lookup, and the result is `None`.
+    /// Kafka registers a broker by a multi that creates an empty ephemeral znode and then sets its
+    /// data. It elects its controller by a multi that creates one and raises a persistent epoch.
+    fn data_lifetime(&self, path: &str, size: usize, totals: &RequestCostTotals) -> GrowthLifetime {
+        let follows_ephemeral = totals.cost.ephemeral > 0;
+        let is_registration = match self.existing_znode(path).map(|node| self.tree.owner(node)) {
+            Some(ZnodeLifetime::Ephemeral(_)) => size <= SMALL_COST_MAX,
+            Some(_) => follows_ephemeral && size <= EPOCH_DIGITS_MAX,
+            None => follows_ephemeral,
+        };
+        if is_registration { GrowthLifetime::Session } else { GrowthLifetime::Lasting }
+    }
+
     fn existing_data_size(&self, path: &str) -> Option<usize> {
+        Some(data_size(self.tree.data(self.existing_znode(path)?)))
+    }
+
+    /// Far from the tree's limit, the estimate is not worth the lookup, and the result is `None`.
+    fn existing_znode(&self, path: &str) -> Option<NodeHandle> {
         let WriteAdmission { limits, reserved, .. } = self.admission;
         let is_filling = self.tree.memory() + reserved.growth >= limits.tree_bytes / 2;
-        let node = is_filling.then(|| self.tree.find(path)).flatten()?;
-        Some(data_size(self.tree.data(node)))
+        is_filling.then(|| self.tree.find(path)).flatten()
     }
 
     fn add_acl_cost(
@@ -255,3 +277,5 @@ const AUTH_ENTRY_SIZE_MIN: usize = 16;
 const SEQUENCE_DIGITS: usize = 10;
 /// Visiting a znode takes about as long as processing this many bytes of a transaction.
 const RECOUNT_WORK_PER_NODE: usize = 8;
+/// The length of the largest 64-bit number as text.
+const EPOCH_DIGITS_MAX: usize = 20;

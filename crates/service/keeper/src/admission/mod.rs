@@ -209,7 +209,7 @@ impl WriteAdmission {
         let size_max = if has_reserve { self.tree_ceiling() } else { limits.tree_bytes };
         if cost.growth > 0
             && tree.memory() + pending >= size_max
-            && !(lifetime == GrowthLifetime::Temporary && self.fits_reserve(tree, session, cost))
+            && !self.fits_reserve(tree, session, cost.growth, lifetime)
         {
             return Some(WriteLimitKind::Tree);
         }
@@ -240,8 +240,14 @@ impl WriteAdmission {
     /// Whether a full tree still admits this write, because locks, elections and registrations need
     /// it: a small ephemeral znode, or a container for such znodes.
     #[cold]
-    fn fits_reserve(&self, tree: &Tree, session: SessionId, cost: WriteCost) -> bool {
-        if cost.growth > SMALL_COST_MAX {
+    fn fits_reserve(
+        &self,
+        tree: &Tree,
+        session: SessionId,
+        growth: usize,
+        lifetime: GrowthLifetime,
+    ) -> bool {
+        if growth > SMALL_COST_MAX || lifetime == GrowthLifetime::Lasting {
             return false;
         }
         let reserve = self.tree_ceiling() - self.limits.tree_bytes;
@@ -253,7 +259,7 @@ impl WriteAdmission {
             let in_flight = self.reserved.growth / NODE_MEMORY;
             left.max(reserve.saturating_sub((count + in_flight).saturating_mul(SMALL_COST_MAX)))
         };
-        if cost.ephemeral == 0 {
+        if lifetime == GrowthLifetime::Container {
             // An unused container stays forever, so containers must leave room for ephemeral
             // znodes.
             return left_for(tree.container_count()) > reserve / 2;

@@ -222,6 +222,36 @@ fn full_tree_serves_locks_beside_runaway_ephemerals_and_containers() {
 }
 
 #[test]
+fn full_tree_serves_the_registration_and_the_election_of_a_kafka_broker() {
+    on_both(
+        |limits| limits.tree_bytes = 4 << 20,
+        |cluster, client| {
+            assert_eq!(call(cluster, client, OpCode::Create, create("/epoch", b"9", 0)), OK);
+            let mut results = (0..300).map(|n| {
+                call(cluster, client, OpCode::Create, create(&format!("/{n}"), &[0; 20_000], 0))
+            });
+            assert_eq!(results.find(|err| *err != OK), Some(QUOTA));
+            let mut create_and_set = |ephemeral: &'static str, path: &'static str, size| {
+                let data = vec![b'1'; size];
+                let ops = [
+                    op(OpCode::Create, create(ephemeral, b"", EPHEMERAL)),
+                    op(OpCode::SetData, set(path, &data)),
+                ];
+                call_multi(cluster, client, &ops)
+            };
+            assert_eq!(create_and_set("/broker", "/broker", 5000), [OK, QUOTA]);
+            assert_eq!(create_and_set("/broker", "/broker", 250), []);
+            assert_eq!(create_and_set("/controller", "/epoch", 250), [OK, QUOTA]);
+            assert_eq!(create_and_set("/controller", "/epoch", 2), []);
+            for (size, result) in [(300, OK), (4000, OK), (5000, QUOTA)] {
+                let data = vec![0; size];
+                assert_eq!(call(cluster, client, OpCode::SetData, set("/broker", &data)), result);
+            }
+        },
+    );
+}
+
+#[test]
 fn small_writes_on_credit_do_not_overrun_the_limit() {
     on_both(
         |limits| limits.tree_bytes = 200_000,
