@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Sequence
 import wire
 from container import MIB, ZOOKEEPER, contained
 from ensemble import ENGINES, Ensemble
-from harness import Tally
+from harness import Tally, wait_until
 from ordinary import CheckError
 from rounds import table
 
@@ -137,7 +137,8 @@ def check_resized_container(quorate: str) -> None:
 
         small = limit()
         group.resize(512 * MIB)
-        servers.wait("the tree's limit rises", lambda: limit() > 2 * small)
+        if not wait_until(lambda: limit() > 2 * small, 5):
+            raise CheckError("an idle server has not noticed its new limit")
         if (held := fill(servers.ports[0], 100_000, 3000) * 100_000) < 256 * MIB:
             raise CheckError(f"it holds only {held / 1e6:.0f} MB")
         group.resize(384 * MIB)

@@ -43,7 +43,7 @@ pub(crate) struct Arguments {
     /// Rows per table [default: 5, or all with --json]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..))]
     rows: Option<u16>,
-    /// Seconds between updates
+    /// Seconds between updates, and that a single report measures
     #[arg(long, value_name = "SECONDS", default_value = "2")]
     #[arg(value_parser = clap::value_parser!(u64).range(1..=30))]
     interval: u64,

@@ -26,6 +26,11 @@ impl TransferMeter {
 
     /// Returns whether the peer has taken any bytes since the last call.
     pub(crate) fn record(&mut self, progress: BulkProgress, now: Time) -> bool {
+        // The size of a snapshot is an estimate until its end. A correction must not hide writes.
+        let excess = total(self.last).saturating_sub(total(progress));
+        for (_, sample) in &mut self.samples {
+            sample.remaining = sample.remaining.saturating_sub(excess);
+        }
         if self.samples.back().is_some_and(|(at, _)| now.since(*at) >= SAMPLE_INTERVAL) {
             self.samples.push_back((now, progress));
             self.samples.drain(..self.samples.len().saturating_sub(SAMPLES_MAX));
@@ -39,7 +44,6 @@ impl TransferMeter {
         let (since, before) =
             *self.samples.front().filter(|_| self.samples.len() >= SAMPLES_MIN)?;
         let rate = |bytes: u64| (bytes as f64 / now.since(since).as_secs_f64()) as u64;
-        let total = |it: BulkProgress| it.written + it.remaining;
         let transfer = StateTransfer {
             to: to.0.cast_signed(),
             sent_bytes: self.last.written - self.first.written,
@@ -53,6 +57,10 @@ impl TransferMeter {
         }
         Some(transfer)
     }
+}
+
+fn total(progress: BulkProgress) -> u64 {
+    progress.written + progress.remaining
 }
 
 fn log_transfer(transfer: &StateTransfer) {
@@ -103,6 +111,18 @@ mod tests {
         let mut meter = TransferMeter::new(at(0).0, at(0).1);
         (1..=seconds).for_each(|s| assert_eq!(meter.record(at(s).0, at(s).1), link > 0));
         meter.report(NodeId(3), at(seconds).1).map(|it| it.to_string())
+    }
+
+    #[test]
+    fn snapshot_that_is_smaller_than_expected_hides_no_writes() {
+        let at = |s: u64| {
+            let total = if s < 5 { 9000 } else { 5000 } + s * 10;
+            BulkProgress { written: s * 100, remaining: total - s * 100 }
+        };
+        let mut meter = TransferMeter::new(at(0), Time::ZERO);
+        (1..=9).for_each(|s| assert!(meter.record(at(s), Time::from_millis(s * 1000))));
+        let report = meter.report(NodeId(3), Time::from_millis(9000)).unwrap();
+        assert!((8..=10).contains(&report.new_bytes_per_second), "{report:?}");
     }
 
     #[test]

@@ -14,9 +14,16 @@ use std::sync::atomic::Ordering;
 /// disk nor for the driver.
 pub(crate) fn start_alarm_thread(state: &Arc<SharedServerState>) -> io::Result<PeriodicThread> {
     let state = Arc::clone(state);
+    let mut known = SystemMemoryLimit::read();
     let check = move || {
         let limit = SystemMemoryLimit::read();
-        *lock(&state.published.system_memory) = Some(limit);
+        if std::mem::replace(&mut known, limit) != limit {
+            *lock(&state.published.system_memory) = Some(limit);
+        }
+        // The driver takes a new limit in its next round, and an idle server runs few rounds.
+        if lock(&state.published.system_memory).is_some() {
+            state.slow_disk_driver.wake();
+        }
         state.published.alarms.set(AlarmKind::Memory, memory_alarm_message(&state));
     };
     PeriodicThread::start("alarms", CHECK_INTERVAL, Box::new(check))

@@ -18,6 +18,7 @@ pub use status::{EnsembleStatus, MemberState};
 
 use super::{MemberPollReport, MonitorState, PolledMember};
 use crate::api::ensemble::{Health, Member, Overview, Role};
+use four_letter_words::StateTransfer;
 use links::MemberLinks;
 use roster::QuorumStatus;
 use std::collections::BTreeSet;
@@ -51,14 +52,18 @@ impl HealthAssessment {
     fn overview(&self, state: &MonitorState, now: u64) -> Overview {
         let members = self.member_rows(state);
         let mut problems = self.conflicts.clone();
-        problems.extend(members.iter().flat_map(|member| self::member_problems(member, now)));
+        let transfers = || state.members.iter().flat_map(transfers_from);
+        problems.extend(members.iter().flat_map(|member| {
+            let is_catching_up = transfers().any(|it| Some(it.to.to_string()) == member.id);
+            self::member_problems(member, is_catching_up, now)
+        }));
         let runs = |id: &i64| self.roster.running.contains(id);
         let is_cut =
             |link: &&MemberLink| link.state == LinkState::Down && link.between.iter().all(runs);
         problems.extend(self.links.all().filter(is_cut).map(MemberLink::describe));
         problems.extend(state.members.iter().filter_map(differing_settings_warning));
         problems.extend(state.members.iter().flat_map(alarm_messages));
-        problems.extend(state.members.iter().flat_map(transfer_messages));
+        problems.extend(transfers().map(ToString::to_string));
         let (health, summary) = summarize_health(&members, &self.roster, &problems);
         let elections = state.elections.values().rev().cloned().collect();
         let hints = operator_hints(state, &self.roster);
@@ -223,12 +228,14 @@ fn ensemble_mismatches(state: &MonitorState) -> Vec<String> {
     conflicts
 }
 
-fn member_problems(member: &Member, now: u64) -> Vec<String> {
+fn member_problems(member: &Member, is_catching_up: bool, now: u64) -> Vec<String> {
     let mut found = Vec::new();
     match (member.role, &member.detail) {
         (Role::NotPolled, _) | (_, None) => {}
         (Role::Unreachable, Some(why)) => found.push(format!("does not respond: {why}")),
         (_, Some(why)) if why == WAITS_FOR_DISK => found.push(format!("does not serve: {why}")),
+        // The transfer has a line of its own, and the ensemble has a quorum.
+        (Role::NotServing | Role::ReadOnly, _) if is_catching_up => {}
         (Role::NotServing | Role::ReadOnly, Some(why)) => {
             found.push(format!("has no quorum: {why}"))
         }
@@ -262,9 +269,8 @@ fn alarm_messages(polled: &PolledMember) -> impl Iterator<Item = String> {
     raised.map(|alarm| format!("Member {} has the {alarm}", polled.name()))
 }
 
-fn transfer_messages(polled: &PolledMember) -> impl Iterator<Item = String> {
-    let transfers = polled.current_report().into_iter().flat_map(|report| &report.status.transfers);
-    transfers.map(ToString::to_string)
+fn transfers_from(polled: &PolledMember) -> impl Iterator<Item = &StateTransfer> {
+    polled.current_report().into_iter().flat_map(|report| &report.status.transfers)
 }
 
 fn operator_hints(state: &MonitorState, status: &QuorumStatus) -> Vec<String> {

@@ -7,6 +7,7 @@ use four_letter_words::TopUsageReport;
 use quorate_client::Properties;
 use serde_json::{Value, json};
 use std::io::{IsTerminal, stdout};
+use std::ops::RangeInclusive;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use tokio::runtime::{Builder, Runtime};
@@ -37,11 +38,16 @@ pub(super) fn run(arguments: &Arguments) -> CliResult {
 
 fn print_once(arguments: &Arguments, source: &ReportSource) -> CliResult {
     let (started, mut reports) = (Instant::now(), source.fetch_reports());
-    // A report averages over the time since the previous one, which may be a minute ago.
-    let mut is_stale = sum_reports(&reports).interval_ms > INTERVAL_MS_MAX;
-    while is_stale || (sum_reports(&reports).is_scanning && started.elapsed() < SCAN_WAIT_MAX) {
+    // A report averages over the time since the previous one, which may be a minute ago. A first
+    // report is so short that it can miss a client that sends few, but large requests.
+    let interval_ms = sum_reports(&reports).interval_ms;
+    if interval_ms > 0 && !INTERVAL_MS.contains(&interval_ms) {
+        sleep(Duration::from_secs(arguments.interval));
+        reports = source.fetch_reports();
+    }
+    while sum_reports(&reports).is_scanning && started.elapsed() < SCAN_WAIT_MAX {
         sleep(Duration::from_secs(1));
-        (reports, is_stale) = (source.fetch_reports(), false);
+        reports = source.fetch_reports();
     }
     let top = ranked_totals(arguments, &reports);
     if arguments.json {
@@ -120,7 +126,7 @@ impl AdminClients {
 
 const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
 const ROWS_DEFAULT: u16 = 5;
-/// A single report is fetched again if it covers more than this time.
-const INTERVAL_MS_MAX: u64 = 3_000;
+/// A single report is fetched again unless the time that it covers is in this range.
+const INTERVAL_MS: RangeInclusive<u64> = 1_000..=3_000;
 /// How long a single report waits for the members' first scan of the tree.
 const SCAN_WAIT_MAX: Duration = Duration::from_secs(15);
