@@ -36,13 +36,16 @@ class Case:
     settings: Sequence[str] = ()
     # The member's disk is this slow, in bytes per second.
     disk_rate: int | None = None
+    # The member must then serve for this many seconds.
+    stays: float = 5
 
 
 CASES = (
     Case("0.1 MB/s", 0.1e6),
     Case("3 MB/s", 3e6),
     Case("6 MB/s", 6e6),
-    Case("3 MB/s, slow disk", 3e6, ["snapCount=6000"], disk_rate=12_000_000),
+    # The member must also get through a snapshot of its own.
+    Case("3 MB/s, slow disk", 3e6, ["snapCount=6000"], disk_rate=12_000_000, stays=60),
 )
 TOO_FAST = Case("16 MB/s", 16e6)
 
@@ -152,7 +155,7 @@ def time_to_join(quorate: str, system: str, case: Case, far: Sequence[str]) -> f
             raise CheckError("the member has not joined")
         took = time.monotonic() - began
         if system != ZOOKEEPER:
-            if wait_until(lambda: not can_write(late), 5, 0.1):
+            if wait_until(lambda: not can_write(late), case.stays, 0.1):
                 raise CheckError("the member was dropped after it had joined")
             if not any("a member is catching up" in log_of(member) for member in servers.members):
                 raise CheckError("no log shows the progress")
@@ -175,6 +178,8 @@ def check_writes_faster_than_the_link(quorate: str, engine: str, far: Sequence[s
         with writing(servers.ports[0], TOO_FAST.rate):
             late.start()
             servers.wait("the status names the cause", lambda: status_has("slower than the writes"))
+            if status_has("has no quorum"):
+                raise CheckError("the status says that a member that is catching up has no quorum")
             servers.wait("the log does", lambda: any("slower than the writes" in log_of(it) for it in servers.members))
         servers.wait("the status shows the remaining time", lambda: status_has("Member 3 is catching up"))
         servers.wait("the member joins", lambda: can_write(late))

@@ -101,6 +101,8 @@ pub(crate) struct MemberDriver {
     /// The snapshot that waits for a record to become durable.
     log_waiter: Option<(Lsn, Sender<()>)>,
     run_ahead: RunAheadLimits,
+    /// The bytes of the last commit, and how long it took.
+    last_commit: (usize, Duration),
     published: Arc<PublishedMemberState>,
     clock: Clock,
     sync_warning: Duration,
@@ -190,6 +192,7 @@ impl MemberDriver {
             batch: CommitBatchStats::default(),
             running_commit: None,
             log_waiter: None,
+            last_commit: (0, Duration::ZERO),
             run_ahead,
             published,
             clock,

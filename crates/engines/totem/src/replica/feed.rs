@@ -6,7 +6,7 @@
 //! 2. That member sends a snapshot if necessary, and then each entry as it is committed. Its host
 //!    queues what the link cannot take yet, so the backlog needs no memory.
 //! 3. The subscriber sends probes, whose echoes queue up behind the entries. When an echo returns
-//!    quickly, the subscriber has caught up, and enters the ring again.
+//!    quickly, the subscriber has caught up. It enters the ring again when its disk has, too.
 //!
 //! Invariant: a subscriber appends only committed entries, and takes part in no epoch.
 
@@ -40,6 +40,8 @@ pub(super) struct Subscription {
     changed_at: Time,
     /// The time that the last echo took.
     lag: Duration,
+    /// When an echo first showed no backlog.
+    link_drained_at: Option<Time>,
     /// Whether this member has caught up, and is waiting for a ring with the others.
     is_returning: bool,
 }
@@ -66,8 +68,15 @@ impl Replica {
     ) {
         self.send_to_connected(&Message::Leave(self.ring.id()).encode(), out);
         let (last_contact, changed_at, lag, is_returning) = (now, now, Duration::MAX, false);
-        self.feeds.subscription =
-            Some(Subscription { link, last_contact, changed_at, lag, is_returning });
+        let link_drained_at = None;
+        self.feeds.subscription = Some(Subscription {
+            link,
+            last_contact,
+            changed_at,
+            lag,
+            link_drained_at,
+            is_returning,
+        });
         self.phase = EpochPhase::NoQuorum;
         self.update_allowed_nodes(now, out);
         self.send_on_link(link, LinkMessage::Subscribe { behind }, out);
@@ -126,7 +135,7 @@ impl Replica {
     }
 
     /// Returns to the ring if the echo shows no backlog. On a distant link, the lag stops falling
-    /// before it is short.
+    /// before it is short. A member whose disk still has a backlog would have to withdraw at once.
     pub(super) fn handle_echo(&mut self, sent: Time, now: Time, out: &mut Vec<Output>) {
         let Some(subscription) = self.feeds.subscription.as_mut().filter(|it| !it.is_returning)
         else {
@@ -134,11 +143,14 @@ impl Replica {
         };
         let lag = now.since(sent);
         let has_settled = std::mem::replace(&mut subscription.lag, lag) <= lag;
-        if sent >= subscription.changed_at
-            || lag <= self.config.limits.heartbeat
-            || (has_settled && lag <= self.config.timing.token)
-        {
+        let is_drained =
+            lag <= self.config.limits.heartbeat || (has_settled && lag <= self.config.timing.token);
+        let drained_for =
+            is_drained.then(|| now.since(*subscription.link_drained_at.get_or_insert(now)));
+        let is_ready = |it| it >= DISK_WAIT_MAX || !self.stall_monitor.was_sync_slow();
+        if sent >= subscription.changed_at || drained_for.is_some_and(is_ready) {
             subscription.is_returning = true;
+            self.stall_monitor.forget_stalls();
             self.return_to_ring(now, out);
         }
     }
@@ -206,3 +218,7 @@ impl Replica {
             .retain(|link, _| links.node(*link).is_some_and(|node| !takes_part(node)));
     }
 }
+
+/// A disk whose syncs are still slow after this time has no backlog, but is always slow. The disks
+/// of the others may be as slow, so the member returns.
+const DISK_WAIT_MAX: Duration = Duration::from_secs(10);

@@ -95,6 +95,15 @@ impl StallMonitor {
         self.withdrawn_until.is_some()
     }
 
+    pub(super) fn was_sync_slow(&self) -> bool {
+        self.was_sync_slow
+    }
+
+    /// The long syncs of a member that was catching up say nothing about its speed in the ring.
+    pub(super) fn forget_stalls(&mut self) {
+        (self.long_stalls, self.short_stalls) = Default::default();
+    }
+
     /// Starts to time an fsync, unless one is already being timed.
     #[inline]
     pub(super) fn start_fsync_timer(&mut self, lsn: Lsn, now: Time) {

@@ -4,10 +4,10 @@
 //! NEWLEADER. In ZooKeeper's protocol it is silent until then, and serves from then on.
 //!
 //! Deviation: a leader offers to take progress reports, with [`REPORTS_WELCOME`] in DIFF, TRUNC or
-//! SNAP. The learner then sends its last zxid twice per tick, in an UPTODATE packet of its own. The
-//! reports show that it is alive while it writes the snapshot, and the leader withholds UPTODATE
-//! until the learner lags by less than `syncLimit`. Any other learner gets UPTODATE at once, and
-//! the leader keeps it while the host reports progress on its connection.
+//! SNAP. The learner then sends its last durable zxid twice per tick, in an UPTODATE packet of its
+//! own. The reports show that it is alive while it writes the snapshot, and the leader withholds
+//! UPTODATE until the learner lags by less than `syncLimit`. Any other learner gets UPTODATE at
+//! once, and the leader keeps it while the host reports progress on its connection.
 
 use super::peers::{LearnerConnection, LearnerStage};
 use super::{LeaderPhase, LeaderState};
@@ -22,7 +22,7 @@ pub(crate) const REPORTS_WELCOME: &[u8] = b"progress";
 /// within `syncLimit`.
 #[derive(Clone, Debug, Default, Hash)]
 pub(crate) struct CatchUpProgress {
-    /// The last zxid that the learner has received, if it has reported one.
+    /// The last zxid that the learner has stored, if it has reported one.
     reported: Option<Zxid>,
     /// Whether the host has reported progress since the last tick.
     has_link_progressed: bool,
@@ -50,16 +50,16 @@ impl LearnerConnection {
 }
 
 impl LeaderState {
-    /// Handles a learner's report that it has received the history up to `received`.
+    /// Handles a learner's report that it has stored the history up to `stored`.
     pub(super) fn handle_progress_report(
         &mut self,
         state: &CommonMemberState,
         link: LinkId,
-        received: Zxid,
+        stored: Zxid,
         out: &mut Vec<Output>,
     ) {
         let Some(learner) = self.learners.get_mut(&link) else { return };
-        learner.catch_up.iter_mut().for_each(|progress| progress.reported = Some(received));
+        learner.catch_up.iter_mut().for_each(|progress| progress.reported = Some(stored));
         if learner.stage == LearnerStage::Installed && self.phase == LeaderPhase::Broadcast {
             self.activate_unless_lagging(state, link, out);
         }

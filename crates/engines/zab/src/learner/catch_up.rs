@@ -19,10 +19,10 @@ impl LearnerState {
             return;
         }
         self.report_at = Some(now + state.limits.tick / 2);
-        let received = match self.stage {
+        let stored = match self.stage {
             // The rest of the backlog would pile up in memory, so this member needs UPTODATE now.
             JoinStage::Installed if self.queue.first_committed().is_some() => Zxid(i64::MAX),
-            JoinStage::Installed => state.history.last_zxid(),
+            JoinStage::Installed => state.history.durable_zxid(),
             JoinStage::Dialling
             | JoinStage::Pausing(_)
             | JoinStage::Registered
@@ -34,7 +34,7 @@ impl LearnerState {
             | JoinStage::Active => Zxid::ZERO,
         };
         let mut frame = Vec::new();
-        put_packet(&mut frame, PacketKind::UpToDate, received.0, None);
+        put_packet(&mut frame, PacketKind::UpToDate, stored.0, None);
         self.send_frame(frame, Lsn::ZERO, out);
     }
 

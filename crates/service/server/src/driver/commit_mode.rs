@@ -76,8 +76,8 @@ impl MemberDriver {
         if !is_serving && self.clock.now().since(commit.started) > self.run_ahead.time * 2 {
             // A member that can store nothing must fall silent, or it might keep winning elections.
             Duration::MAX
-        } else if self.batch.bytes
-            > if is_serving { self.run_ahead.bytes } else { CATCH_UP_BATCH_BYTES }
+        } else if self.batch.bytes > self.run_ahead.bytes
+            || (!is_serving && self.batch.bytes > catch_up_batch_bytes(self.last_commit))
         {
             // This also stops the links and the clients that fill the queue. The member resumes now
             // and then, so that it notices its time limit.
@@ -116,6 +116,14 @@ impl MemberDriver {
     }
 }
 
+/// A member that is catching up receives faster than a slow disk can write. Its batches must be
+/// short enough for the leader's timeouts, and large enough for a disk whose every sync is slow. So
+/// they double until one takes [`CATCH_UP_COMMIT_TIME`].
+fn catch_up_batch_bytes((last_bytes, took): (usize, Duration)) -> usize {
+    let factor = CATCH_UP_COMMIT_TIME.div_duration_f64(took).min(2.0);
+    ((last_bytes as f64 * factor) as usize).max(CATCH_UP_BATCH_BYTES_MIN)
+}
+
 /// While commits take longer than this, no worker waits for one.
 pub(crate) const SLOW_COMMIT: Duration = Duration::from_millis(5);
 /// The smallest batch that is synced on another thread. Applying fewer records takes less time than
@@ -124,6 +132,22 @@ const OVERLAPPED_MIN: u64 = 64;
 /// The equivalent of `OVERLAPPED_MIN` for a token ring. The value is lower because, while the token
 /// holder waits for its disk, all other members wait for the token.
 const OVERLAPPED_MIN_WITH_TOKEN: u64 = 8;
-/// A member that is catching up receives faster than a slow disk can write. With batches of this
-/// size, it still sends its acknowledgements well within the leader's timeouts.
-const CATCH_UP_BATCH_BYTES: usize = 2 << 20;
+const CATCH_UP_COMMIT_TIME: Duration = Duration::from_secs(2);
+const CATCH_UP_BATCH_BYTES_MIN: usize = 2 << 20;
+
+#[cfg(test)]
+mod tests {
+    use super::{Duration, catch_up_batch_bytes};
+
+    /// The MB of the tenth batch, on a disk with this latency and this many MB/s.
+    fn steady_batch(latency_ms: usize, rate: usize) -> usize {
+        let took = |bytes| Duration::from_millis((latency_ms + bytes / rate / 1000) as u64);
+        (0..10).fold(0, |bytes, _| catch_up_batch_bytes((bytes, took(bytes)))) / 1_000_000
+    }
+
+    #[test]
+    fn batches_grow_for_a_disk_with_slow_syncs_but_not_for_one_with_little_bandwidth() {
+        assert!(steady_batch(1000, 100) > 64);
+        assert_eq!(steady_batch(1, 1), 2);
+    }
+}

@@ -72,8 +72,8 @@ impl MemberDriver {
         Ok(())
     }
 
-    /// Whether the snapshot in progress replaces files that must be copied first. A transfer that is
-    /// repeated before the member serves must not overwrite the copy from the first attempt.
+    /// Whether the snapshot in progress replaces files that must be copied first. A transfer that
+    /// is repeated before the member serves must not overwrite the copy from the first attempt.
     pub(crate) fn take_backup_request(&mut self) -> bool {
         self.is_installing && std::mem::take(&mut self.has_uncopied_history)
     }
@@ -129,6 +129,8 @@ impl MemberDriver {
         let took = ended.since(*started);
         let since_append = ended.since(batch.began.unwrap_or(*started));
         self.published.record_commit_latency(took);
+        self.published.record_log_backlog(took, ended);
+        self.last_commit = (batch.bytes, took);
         self.published.counters(|counters| {
             record_commit_metrics(&mut counters.metrics, batch.records, took, since_append);
             count_proposals(counters, self.serving_role, batch);

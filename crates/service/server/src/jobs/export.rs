@@ -105,7 +105,7 @@ fn export_at_zxid(state: &SharedServerState, zxid: Zxid) -> Result<ExportedSnaps
         &StdDisk,
         &dir,
         settings.snapshot_options(),
-        &|| true,
+        None,
     );
     let taken = taken.map_err(|(_, error)| error.to_string())?;
     open_snapshot(&dir, taken).map_err(|error| error.to_string())

@@ -21,9 +21,8 @@ use std::time::{Duration, Instant};
 use storage::{DataDirs, Disk};
 
 /// Takes one snapshot of the hub's tree. Returns its zxid or, on failure, its zxid and the reason.
-type TakeSnapshotFn = dyn Fn(&TreeAndConnections, &dyn Fn() -> bool) -> Result<Zxid, (Zxid, storage::Error)>
-    + Send
-    + Sync;
+type TakeSnapshotFn =
+    dyn Fn(&Arc<SharedServerState>) -> Result<Zxid, (Zxid, storage::Error)> + Send + Sync;
 
 /// [`storage::back_up_replaced`] for the server's directories. Returns the place of the copy.
 type BackUpReplacedFn = dyn Fn() -> Result<PathBuf, storage::Error> + Send + Sync;
@@ -58,10 +57,9 @@ impl SnapshotRunner {
             }));
         }
         let (dir, options) = (settings.dirs().snapshots(), settings.snapshot_options());
-        let take =
-            Arc::new(move |connections: &TreeAndConnections, await_log: &dyn Fn() -> bool| {
-                take_snapshot(connections, &disk, &dir, options, await_log)
-            });
+        let take = Arc::new(move |state: &Arc<SharedServerState>| {
+            take_snapshot(&state.hub, &disk, &dir, options, Some(state))
+        });
         SnapshotRunner { take: Some(take), ..runner }
     }
 
@@ -126,12 +124,8 @@ impl SnapshotRunner {
     fn take_and_report(&self, state: &Arc<SharedServerState>) -> Result<Zxid, String> {
         self.keep_replaced_files(state);
         let started = Instant::now();
-        let await_log = || {
-            state.settings.config.ensemble.is_none()
-                || state.with_driver(MemberDriver::notify_when_log_durable).recv().is_ok()
-        };
         let taken = match &self.take {
-            Some(take) => take(&state.hub, &await_log),
+            Some(take) => take(state),
             None => Ok(state.hub.tree().last_zxid()),
         };
         let input = match &taken {
@@ -175,23 +169,24 @@ impl SnapshotRunner {
     }
 }
 
-/// Pauses after a step. If the step wrote to the disk, the pause lasts half as long as the step
-/// did, so that log syncs get their share of the disk.
-fn pause_after_step(took: Duration) {
-    if took < WRITE_TIME_MIN {
-        // A worker that shares this processor would otherwise wait for a whole time slice.
-        thread::yield_now();
-    } else {
-        thread::sleep((took / 2).min(REST_MAX));
-    }
+/// The pause after a step that wrote to the disk, so that log syncs get their share of it. A log
+/// that is behind gets two thirds: its member would otherwise be dropped at every snapshot.
+fn pause_after_step(took: Duration, is_log_behind: bool) -> Duration {
+    if is_log_behind { (took * 2).min(LONG_REST_MAX) } else { (took / 2).min(REST_MAX) }
+}
+
+/// Waits until the log has everything that the tree has. Returns false if the log has failed.
+fn await_log(state: &SharedServerState) -> bool {
+    state.settings.config.ensemble.is_none()
+        || state.with_driver(MemberDriver::notify_when_log_durable).recv().is_ok()
 }
 
 fn count_failure(state: &SharedServerState) {
     lock(&state.limits.counters).metrics.counters.snapshot_error_count += 1;
 }
 
-/// Takes a snapshot of the hub's tree. Returns the zxid in the snapshot's name. `await_log` waits
-/// until the log has everything that the tree has, and returns false if the log has failed.
+/// Takes a snapshot of the hub's tree. Returns the zxid in the snapshot's name. `server` is the
+/// running server that has the tree, if any.
 ///
 /// # Errors
 /// The zxid that the snapshot would have had, and the reason.
@@ -200,7 +195,7 @@ pub(crate) fn take_snapshot<D: Disk>(
     disk: &D,
     dir: &std::path::Path,
     options: SnapshotOptions,
-    await_log: &dyn Fn() -> bool,
+    server: Option<&Arc<SharedServerState>>,
 ) -> Result<Zxid, (Zxid, storage::Error)> {
     let walk = connections.tree().begin_walk();
     let zxid = walk.start;
@@ -211,14 +206,21 @@ pub(crate) fn take_snapshot<D: Disk>(
         let began = Instant::now();
         let more = task.encode_next_nodes(&connections.tree());
         task.write().map_err(failed)?;
-        pause_after_step(began.elapsed());
+        let took = began.elapsed();
+        if took < WRITE_TIME_MIN {
+            // A worker that shares this processor would otherwise wait for a whole time slice.
+            thread::yield_now();
+        } else {
+            let is_log_behind = server.is_some_and(|it| it.published.is_log_behind(it.clock.now()));
+            thread::sleep(pause_after_step(took, is_log_behind));
+        }
         if !more {
             break;
         }
     }
     let end = SnapshotTask::<D>::end(&connections.tree());
     // After a crash, the log must reach every change that the snapshot may have.
-    if !await_log() {
+    if server.is_some_and(|it| !await_log(it)) {
         task.abort().map_err(failed)?;
         return Err(failed(storage::Error::Poisoned));
     }
@@ -234,6 +236,8 @@ const WRITE_TIME_MIN: Duration = Duration::from_micros(400);
 /// The maximum pause after a step. The pause is capped because on a slow disk a snapshot is already
 /// slow.
 const REST_MAX: Duration = Duration::from_millis(2);
+/// The same while the log is behind.
+const LONG_REST_MAX: Duration = Duration::from_secs(1);
 /// How often to recheck whether the member accepts another snapshot. Polling is needed because a
 /// waiting thread may learn that the previous snapshot has finished slightly before the member
 /// learns it.

@@ -9,6 +9,7 @@ use crate::status::disk_failure::DiskFailure;
 use crate::status::elections::ElectionHistory;
 use crate::status::limit_log::LimitReachedLog;
 use crate::status::role_status::RoleStatus;
+use base::Time;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
@@ -21,6 +22,8 @@ pub(crate) struct PublishedMemberState {
     /// The current commit latency in nanoseconds: see
     /// [`PublishedMemberState::record_commit_latency`].
     commit: AtomicU64,
+    /// See [`PublishedMemberState::is_log_behind`].
+    log_behind_until: AtomicU64,
     /// The member's role and progress in its ensemble; `None` on a standalone server.
     role_status: Mutex<Option<Arc<RoleStatus>>>,
     pub(crate) elections: Mutex<ElectionHistory>,
@@ -29,7 +32,7 @@ pub(crate) struct PublishedMemberState {
     pub(crate) tree_limit: AtomicUsize,
     /// Whether the process is so close to the system's limit that nothing may grow.
     pub(crate) is_memory_short: AtomicBool,
-    /// The system's limit, which another thread reads for the driver. `None` until it has done so.
+    /// A new limit of the system, which another thread has read, until the driver takes it.
     pub(crate) system_memory: Mutex<Option<SystemMemoryLimit>>,
     /// The members that are catching up from this one.
     pub(crate) transfers: Mutex<Vec<four_letter_words::StateTransfer>>,
@@ -105,6 +108,18 @@ impl PublishedMemberState {
         self.commit.store(average, Ordering::Relaxed);
     }
 
+    /// Records a commit that has ended, if it was so slow that writes have piled up behind it.
+    pub(crate) fn record_log_backlog(&self, took: Duration, ended: Time) {
+        if took > BACKLOG_COMMIT_MIN {
+            self.log_behind_until.store((ended + BACKLOG_TIME).0, Ordering::Relaxed);
+        }
+    }
+
+    /// Whether the log is probably still writing what has piled up behind a slow commit.
+    pub(crate) fn is_log_behind(&self, now: Time) -> bool {
+        now.0 < self.log_behind_until.load(Ordering::Relaxed)
+    }
+
     /// The current commit latency. Workers use it to decide whether to wait for a commit.
     pub(crate) fn commit_latency(&self) -> Duration {
         Duration::from_nanos(self.commit.load(Ordering::Relaxed))
@@ -113,11 +128,26 @@ impl PublishedMemberState {
 
 /// After a faster commit, the estimate drops by `(estimate - commit time) / SMOOTHING`.
 const LATENCY_DECAY_DIVISOR: u64 = 16;
+/// A healthy disk commits much faster, even beside a snapshot. A Totem member whose commits are
+/// often slower leaves its ring.
+const BACKLOG_COMMIT_MIN: Duration = Duration::from_millis(100);
+/// How long the log counts as behind after such a commit.
+const BACKLOG_TIME: Duration = Duration::from_secs(2);
 
 #[cfg(test)]
 mod tests {
-    use super::PublishedMemberState;
+    use super::{PublishedMemberState, Time};
     use std::time::Duration;
+
+    #[test]
+    fn log_is_behind_only_for_a_while_after_a_slow_commit() {
+        let published = PublishedMemberState::default();
+        let is_behind_at = |ms| published.is_log_behind(Time::from_millis(ms));
+        published.record_log_backlog(Duration::from_millis(100), Time::from_millis(1000));
+        assert!(!is_behind_at(1000));
+        published.record_log_backlog(Duration::from_millis(500), Time::from_millis(2000));
+        assert!(is_behind_at(3900) && !is_behind_at(4000));
+    }
 
     #[test]
     fn a_slow_commit_counts_at_once_and_is_forgotten_after_many_fast_ones() {
