@@ -23,7 +23,7 @@ from rounds import table
 # The addresses of the two serving members, and of the one that joins.
 NEAR, FAR = "10.76.0.1", "10.76.0.2"
 ZNODES, ZNODE_BYTES, WRITE_BYTES = 3000, 100_000, 20_000
-JOIN_MAX = 150.0
+JOIN_MAX, LOG_FILES_MAX = 150.0, 20
 # ZooKeeper's time varies by this much between runs.
 TOLERANCE = 1.1
 
@@ -157,6 +157,8 @@ def time_to_join(quorate: str, system: str, case: Case, far: Sequence[str]) -> f
         if system != ZOOKEEPER:
             if wait_until(lambda: not can_write(late), case.stays, 0.1):
                 raise CheckError("the member was dropped after it had joined")
+            if (files := len(list(late.directory.glob("data/**/log.*")))) > LOG_FILES_MAX:
+                raise CheckError(f"the member has {files} log files")
             if not any("a member is catching up" in log_of(member) for member in servers.members):
                 raise CheckError("no log shows the progress")
         return took

@@ -259,7 +259,9 @@ impl<S: SharedTreeAccess> Member<S> {
             self.engine.each_item(slot, &mut count);
             self.backlog.slot_logged(slot.index);
         }
-        is_due || self.backlog.needs_snapshot()
+        // A member without a role has to postpone its snapshot, and must not start a new log file
+        // for every entry until then.
+        is_due || (self.backlog.needs_snapshot() && !self.snapshot_wanted)
     }
 
     /// Asks the host to persist a configuration from a log entry, for operators and for the next
