@@ -101,7 +101,7 @@ fn quorum_forms_with_one_slow_transfer() {
 #[ignore = "long"]
 fn slow_transfers_are_safe_under_every_fault() {
     for engine in EngineKind::ALL {
-        let coverage = campaign(0..24, 8, |seed| options(engine, seed));
+        let coverage = campaign(0..96, 8, |seed| options(engine, seed));
         assert!(coverage.slow_transfer_steps > 100, "{engine:?}: {coverage:?}");
     }
 }
