@@ -36,6 +36,8 @@ class Case:
     settings: Sequence[str] = ()
     # The member's disk is this slow, in bytes per second.
     disk_rate: int | None = None
+    # Each sync of that disk also takes this long.
+    sync_ms: int = 0
     # The member must then serve for this many seconds.
     stays: float = 5
 
@@ -46,6 +48,7 @@ CASES = (
     Case("6 MB/s", 6e6),
     # The member must also get through a snapshot of its own.
     Case("3 MB/s, slow disk", 3e6, ["snapCount=6000"], disk_rate=12_000_000, stays=60),
+    Case("3 MB/s, slow syncs", 3e6, ["snapCount=6000"], disk_rate=125_000_000, sync_ms=30, stays=15),
 )
 TOO_FAST = Case("16 MB/s", 16e6)
 
@@ -123,6 +126,7 @@ def wiped_member(quorate: str, system: str, case: Case, far: Sequence[str]) -> I
                 "env",
                 f"LD_PRELOAD={slow_disk_library(late.directory)}",
                 f"DISK_RATE={case.disk_rate}",
+                f"DISK_SYNC_MS={case.sync_ms}",
                 *late.command,
             ]
         try:

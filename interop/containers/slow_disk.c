@@ -1,6 +1,7 @@
 /* A library for LD_PRELOAD that limits the writes of a process to its files.
  *
- * DISK_RATE: the bytes per second of all threads together. */
+ * DISK_RATE: the bytes per second of all threads together.
+ * DISK_SYNC_MS: the time that each sync takes besides. */
 #define _GNU_SOURCE
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -34,3 +35,12 @@ ssize_t pwrite64(int file, const void *bytes, size_t size, off64_t at) {
   wait_for_disk(file, size);
   return syscall(SYS_pwrite64, file, bytes, size, at);
 }
+
+static int slow_sync(long call, int file) {
+  usleep(atol(getenv("DISK_SYNC_MS")) * 1000);
+  return syscall(call, file);
+}
+
+int fsync(int file) { return slow_sync(SYS_fsync, file); }
+
+int fdatasync(int file) { return slow_sync(SYS_fdatasync, file); }

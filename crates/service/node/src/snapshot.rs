@@ -92,6 +92,23 @@ impl<D: Disk> SnapshotTask<D> {
         self.writer.write()
     }
 
+    /// Like [`SnapshotTask::write`], for a host that decides when to sync. Returns how many bytes
+    /// of the file are not synced.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn write_without_sync(&mut self) -> Result<u64, Error> {
+        self.writer.write_without_sync()
+    }
+
+    /// Syncs what has been written to the file.
+    ///
+    /// # Errors
+    /// If the disk fails.
+    pub fn sync(&mut self) -> Result<(), Error> {
+        self.writer.sync()
+    }
+
     /// Completes the file. `end` is what [`SnapshotTask::end`] returned after the last batch.
     ///
     /// # Errors

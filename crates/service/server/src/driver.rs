@@ -108,7 +108,7 @@ pub(crate) struct MemberDriver {
     sync_warning: Duration,
     snapshot_due: bool,
     /// Whether the snapshot in progress is that of a state received from another member.
-    is_installing: bool,
+    pub(crate) is_installing: bool,
     /// Whether the member has recovered data, or has served, since its files were last copied.
     has_uncopied_history: bool,
     reads_due: Vec<DiskReadRequest>,

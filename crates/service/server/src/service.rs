@@ -8,6 +8,7 @@ pub(crate) mod accounting;
 pub(crate) mod disk_reader;
 pub(crate) mod remote_client;
 pub(crate) mod slow_disk_driver;
+mod snapshot_pacer;
 pub(crate) mod snapshots;
 pub(crate) mod standby_worker;
 

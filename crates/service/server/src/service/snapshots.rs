@@ -7,6 +7,7 @@
 use crate::driver::MemberDriver;
 use crate::process::sync::{lock, unwrap_or_abort};
 use crate::service::SharedServerState;
+use crate::service::snapshot_pacer::SnapshotPacer;
 use crate::settings::Settings;
 use crate::state::hub::TreeAndConnections;
 use crate::status::counters::millis;
@@ -169,12 +170,6 @@ impl SnapshotRunner {
     }
 }
 
-/// The pause after a step that wrote to the disk, so that log syncs get their share of it. A log
-/// that is behind gets two thirds: its member would otherwise be dropped at every snapshot.
-fn pause_after_step(took: Duration, is_log_behind: bool) -> Duration {
-    if is_log_behind { (took * 2).min(LONG_REST_MAX) } else { (took / 2).min(REST_MAX) }
-}
-
 /// Waits until the log has everything that the tree has. Returns false if the log has failed.
 fn await_log(state: &SharedServerState) -> bool {
     state.settings.config.ensemble.is_none()
@@ -202,17 +197,23 @@ pub(crate) fn take_snapshot<D: Disk>(
     let failed = |error: storage::Error| (zxid, error);
     tracing::info!(%zxid, dir = %dir.display(), "Snapshotting: {zxid} to {}", dir.display());
     let mut task = SnapshotTask::start(disk.clone(), dir, walk, options).map_err(failed)?;
+    let mut pacer = match server.is_some_and(|it| it.with_driver(|driver| driver.is_installing)) {
+        true => SnapshotPacer::at_full_speed(),
+        false => SnapshotPacer::beside_log(),
+    };
     loop {
         let began = Instant::now();
         let more = task.encode_next_nodes(&connections.tree());
-        task.write().map_err(failed)?;
-        let took = began.elapsed();
-        if took < WRITE_TIME_MIN {
+        if pacer.is_sync_due(task.write_without_sync().map_err(failed)?) {
+            let written = Instant::now();
+            task.sync().map_err(failed)?;
+            pacer.record_sync(written.elapsed());
+        }
+        let is_log_behind = server.is_some_and(|it| it.published.is_log_behind(it.clock.now()));
+        match pacer.pause_after(began.elapsed(), is_log_behind) {
+            Some(pause) => thread::sleep(pause),
             // A worker that shares this processor would otherwise wait for a whole time slice.
-            thread::yield_now();
-        } else {
-            let is_log_behind = server.is_some_and(|it| it.published.is_log_behind(it.clock.now()));
-            thread::sleep(pause_after_step(took, is_log_behind));
+            None => thread::yield_now(),
         }
         if !more {
             break;
@@ -230,14 +231,6 @@ pub(crate) fn take_snapshot<D: Disk>(
 
 /// The directory in `dataDir` with the data that the last state transfer replaced.
 const REPLACED_DATA_DIR: &str = "quorate.replaced";
-/// No pause follows a step that is shorter than this. Such a step has only encoded znodes without
-/// writing to the disk, and a pause would take longer than the step did.
-const WRITE_TIME_MIN: Duration = Duration::from_micros(400);
-/// The maximum pause after a step. The pause is capped because on a slow disk a snapshot is already
-/// slow.
-const REST_MAX: Duration = Duration::from_millis(2);
-/// The same while the log is behind.
-const LONG_REST_MAX: Duration = Duration::from_secs(1);
 /// How often to recheck whether the member accepts another snapshot. Polling is needed because a
 /// waiting thread may learn that the previous snapshot has finished slightly before the member
 /// learns it.

@@ -133,12 +133,34 @@ impl<D: Disk> SnapshotWriter<D> {
         &mut self.pending
     }
 
-    /// Writes the buffer if it is large enough.
+    /// Writes the buffer if it is large enough, and syncs the file periodically. Otherwise the
+    /// final sync might have to write a hundred megabytes, which would block the log's syncs.
     ///
     /// # Errors
     /// [`Error::Io`].
     pub fn write(&mut self) -> Result<(), Error> {
-        if self.pending.len() >= SPILL_SIZE { self.flush_pending() } else { Ok(()) }
+        if self.write_without_sync()? >= UNSYNCED_MAX { self.sync() } else { Ok(()) }
+    }
+
+    /// Like [`SnapshotWriter::write`], for a caller that decides when to sync. Returns how many
+    /// bytes of the file are not synced.
+    ///
+    /// # Errors
+    /// [`Error::Io`].
+    pub fn write_without_sync(&mut self) -> Result<u64, Error> {
+        if self.pending.len() >= SPILL_SIZE {
+            self.flush_pending()?;
+        }
+        Ok(self.sink.out.offset - self.sink.out.synced)
+    }
+
+    /// Syncs what has been written to the file.
+    ///
+    /// # Errors
+    /// [`Error::Io`].
+    pub fn sync(&mut self) -> Result<(), Error> {
+        let synced = self.sink.out.sync();
+        self.remove_if_failed(synced)
     }
 
     /// Completes the snapshot and makes it durable under its final name. `digest` and `last_zxid`
@@ -212,12 +234,16 @@ impl<D: Disk> SnapshotWriter<D> {
 
     fn flush_pending(&mut self) -> Result<(), Error> {
         self.checksum.write(&self.pending);
-        let written = self.sink.write(&self.pending).at(&self.temporary);
+        let written = self.sink.write(&self.pending);
         self.pending.clear();
-        if written.is_err() {
+        self.remove_if_failed(written)
+    }
+
+    fn remove_if_failed(&self, result: io::Result<()>) -> Result<(), Error> {
+        if result.is_err() {
             let _ = self.disk.remove(&self.temporary); // report the original error
         }
-        written
+        result.at(&self.temporary)
     }
 }
 
@@ -228,9 +254,6 @@ impl<D: Disk> std::fmt::Debug for SnapshotWriter<D> {
 }
 
 /// Compresses and writes.
-///
-/// The output is synced periodically. Otherwise the final sync might have to write a hundred
-/// megabytes, which would block the transaction log's syncs for a tenth of a second.
 struct CompressingWriter<F> {
     out: OutputFile<F>,
     encoder: CompressionEncoder,
@@ -251,7 +274,7 @@ impl<F: DiskFile> OutputFile<F> {
         }
         self.file.write_at(self.offset, bytes)?;
         self.offset += bytes.len() as u64;
-        if self.offset - self.synced >= UNSYNCED_MAX { self.sync() } else { Ok(()) }
+        Ok(())
     }
 
     fn sync(&mut self) -> io::Result<()> {
