@@ -166,7 +166,7 @@ struct AddressIdMapping {
 impl AddressIdMapping {
     fn of(members: &[PolledMember], membership: Option<&Membership>) -> AddressIdMapping {
         let mut ids: Vec<Option<i64>> =
-            members.iter().map(|it| identify_member(it, membership)).collect();
+            members.iter().map(|it| identify_member(it, members, membership)).collect();
         let mut is_identified: Vec<bool> = ids.iter().map(Option::is_some).collect();
         let mut unlisted: Vec<i64> =
             membership.into_iter().flat_map(Membership::servers).map(|it| it.id()).collect();
@@ -202,12 +202,19 @@ fn latest_membership(state: &MonitorState) -> Option<Membership> {
 
 /// Returns the id that a member has reported. If it has reported none, returns the id in the server
 /// line with the member's address, provided that exactly one line has that address.
-fn identify_member(member: &PolledMember, membership: Option<&Membership>) -> Option<i64> {
+fn identify_member(
+    member: &PolledMember,
+    polled: &[PolledMember],
+    membership: Option<&Membership>,
+) -> Option<i64> {
     if let Some(id) = member.last.as_ref().and_then(|(_, report)| report.status.id) {
         return Some(id);
     }
+    // A line without a client port cannot tell apart the members that are polled at one host.
+    let has_own_host =
+        polled.iter().all(|it| it.host.name != member.host.name || it.host == member.host);
     let mut lines = membership?.servers().filter(|line| {
-        line.client().is_none_or(|client| client.port == member.host.port)
+        line.client().map_or(has_own_host, |client| client.port == member.host.port)
             && line.addresses().iter().any(|address| address.host == member.host.name)
     });
     lines.next().filter(|_| lines.next().is_none()).map(|line| line.id())

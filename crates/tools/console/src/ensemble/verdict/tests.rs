@@ -22,6 +22,11 @@ fn member(id: i64, role: &str, voters: i64) -> MemberStatus {
     }
 }
 
+/// What a ZooKeeper server reports if it allows only `srvr`.
+fn anonymous(role: &str) -> Option<MemberStatus> {
+    Some(MemberStatus { role: Some(role.into()), ..MemberStatus::default() })
+}
+
 fn passed(to: i64) -> PeerProbeResult {
     PeerProbeResult { to, is_open: true, ..PeerProbeResult::default() }
 }
@@ -145,12 +150,20 @@ fn flexible_quorums_and_weights_decide() {
 
 #[test]
 fn zookeepers_without_ids_are_counted_against_the_configuration() {
-    let anonymous =
-        |role: &str| Some(MemberStatus { role: Some(role.into()), ..Default::default() });
     let mut state = polled(["leader", "follower", "follower"].map(anonymous));
     check(&state, &expect!["Healthy: 3 members serve; ? ? ?"]);
     state.configuration = Some(lines(3).replace("zk", "other"));
     check(&state, &expect!["Healthy: 3 of 3 voters are in sync; ? yes yes"]);
     state.configuration = Some(lines(5).replace("zk", "other"));
     check(&state, &expect!["Degraded: 3 of 5 voters are in sync; no no no"]);
+}
+
+#[test]
+fn zookeepers_that_are_polled_at_one_host_do_not_all_get_its_id() {
+    let mut state = polled(["leader", "follower", "follower"].map(anonymous));
+    state.configuration = Some(lines(3));
+    state.members[1].host = Host { name: "zk1".to_owned(), port: 2182 };
+    let ids = super::overview(&state, 0).members.into_iter().map(|it| it.id);
+    assert_eq!(Vec::from_iter(ids), [None, None, Some("3".to_owned())]);
+    check(&state, &expect!["Healthy: 3 of 3 voters are in sync; ? yes yes"]);
 }
