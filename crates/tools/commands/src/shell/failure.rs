@@ -31,6 +31,15 @@ impl CommandFailure {
         }
     }
 
+    /// What zkCli's message leaves out.
+    pub(crate) fn hint(&self) -> Option<&'static str> {
+        matches!(self, CommandFailure::Request(Error::Refused(ErrorCode::QuotaExceeded), _))
+            .then_some(
+                "The request exceeds a quota (see `listquota`), or a memory limit that the \
+                 server's log names. `quorate top` shows what uses the memory.",
+            )
+    }
+
     /// The exit code of the process if this command was its last one.
     pub(crate) fn exit_code(&self) -> u8 {
         if matches!(self, CommandFailure::UnknownCommand(_)) { 127 } else { 1 }

@@ -227,6 +227,10 @@ impl Shell {
         if let Some(text) = failure.text() {
             self.print_error(&text);
         }
+        // A script gets only what zkCli prints.
+        if let Some(hint) = failure.hint().filter(|_| std::io::stderr().is_terminal()) {
+            print_notice(hint);
+        }
         if let (CommandFailure::Usage(_), Some(command)) = (failure, command) {
             print_notice(&command.usage_line());
         }

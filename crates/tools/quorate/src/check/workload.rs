@@ -78,9 +78,9 @@ impl<'a> RunningServer<'a> {
                 listed.map(|(id, &(count, bytes))| (*id, EphemeralUsage { count, bytes }));
             *data = reported.map(|size| DataSize { ephemerals: ephemerals.collect(), ..size });
             match data {
-                Some(DataSize { znodes, sessions, .. }) => tracing::info!(
-                    "data: {znodes} znodes and {sessions} sessions, from the running server's \
-                     metrics; ACLs are not checked"
+                Some(size) => tracing::info!(
+                    "data: {}, from the running server's metrics; ACLs are not checked",
+                    describe(size)
                 ),
                 None => tracing::warn!("the tree and the ephemeral znodes are not checked"),
             }
@@ -117,17 +117,18 @@ fn stored_size(config: &Config) -> Option<DataSize> {
                 tracing::warn!("the log is not checked: {dir} is missing; correct dataLogDir");
             }
             let snapshot = snapshot.map_or("no snapshot".into(), |it| it.display().to_string());
-            let DataSize { znodes, sessions, .. } = size;
-            tracing::info!(
-                "data: {znodes} znodes and {sessions} sessions, from {snapshot} and {log_entries} \
-                 later log entries"
-            );
+            let data = describe(&size);
+            tracing::info!("data: {data}, from {snapshot} and {log_entries} later log entries");
             return Some(size);
         }
         Ok(None) => tracing::info!("data: none in {}", config.storage.data_dir.display()),
         Err(error) => tracing::warn!("the data files are not checked: {error}"),
     }
     None
+}
+
+fn describe(DataSize { znodes, sessions, .. }: &DataSize) -> String {
+    format!("{znodes} znodes and {sessions} session{}", if *sessions == 1 { "" } else { "s" })
 }
 
 fn reported_size(usage: &ServerUsage) -> Option<DataSize> {

@@ -10,6 +10,7 @@ use base::SessionId;
 use jute::{Decode, Reader};
 use keeper::{SubRequest, decode_multi};
 use std::collections::BTreeMap;
+use tree::parent_path;
 use wire::quorum::{AuthIds, OrderedRequest, RequestOriginator};
 use wire::{
     CreateMode, CreateRequest, DeleteRequest, EncodedAclList, NodeRecord, OpCode, SetAclRequest,
@@ -241,10 +242,6 @@ fn operations<'a>(request: &OrderedRequest<'a>) -> Vec<SubRequest<'a>> {
 fn decode_set_acl<'a>(request: &OrderedRequest<'a>) -> Option<SetAclRequest<'a>> {
     let body = Some(request.body).filter(|_| request.op == OpCode::SetAcl.number())?;
     SetAclRequest::decode(&mut Reader::new(body)).ok()
-}
-
-fn parent_path(path: &str) -> &str {
-    wire::parent_and_name(path).map_or("", |(parent, _)| parent)
 }
 
 const ANY_VERSION: i32 = -1;
