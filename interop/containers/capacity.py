@@ -7,11 +7,12 @@ import contextlib
 import dataclasses
 import functools
 import itertools
+import random
 import time
 from collections.abc import Callable, Iterator, Sequence
 
 import wire
-from container import MIB, ZOOKEEPER, contained
+from container import MIB, ZOOKEEPER, contained, server_command
 from ensemble import ENGINES, Ensemble
 from harness import Tally, wait_until
 from ordinary import CheckError
@@ -128,6 +129,40 @@ def check_two_watches_on_each_znode(quorate: str) -> None:
                 raise CheckError(f"the watches were refused: {outcomes}")
 
 
+def check_directory_of_zookeeper(quorate: str) -> None:
+    """ZooKeeper leaves 400 MB of data, and no snapshot for a log that is larger than the container."""
+    with contained(quorate, ZOOKEEPER, 1024 * MIB, 1, ["forceSync=no"]) as (servers, (group,)):
+        servers.start()
+        (member,) = servers.members
+        if fill(member.port, 100_000, 4000) < 4000:
+            raise CheckError("ZooKeeper does not hold the data")
+        for _ in range(2):
+            overwrite(servers, member.port, 4000)
+        znodes = member.status()["zk_znode_count"]
+        member.kill()
+        member.command = [*group.enter(), *server_command(quorate, "standalone", 1024 * MIB)]
+        servers.start()
+        if member.status()["zk_znode_count"] != znodes:
+            raise CheckError("the znodes differ")
+        if (outcome := wire.Session(member.port).established().call(wire.create("/new", bytes(100_000)))) != "OK":
+            raise CheckError(f"a create has failed with {outcome}")
+        check_lock(member.port)
+
+
+def check_growing_znodes(quorate: str) -> None:
+    """Half of the container is data, most of which grows twice. The JVM compacts its heap meanwhile."""
+    znodes, rng = 80_000, random.Random(0)
+    changes = [(n, size) for size in (2900, 3100) for n in rng.sample(range(znodes), znodes * 8 // 10)]
+    for system in (ZOOKEEPER, "standalone"):
+        with contained(quorate, system, 512 * MIB, 1, ["forceSync=no"]) as (servers, _):
+            servers.start()
+            fill(servers.ports[0], 2700, znodes)
+            writes = (wire.set_data(path(n), bytes(size)) for n, size in changes)
+            accepted = count_accepted(wire.Session(servers.ports[0]).established(), writes, 50, {"OK"})
+            if accepted < len(changes):
+                raise CheckError(f"{system} has accepted only {accepted} writes")
+
+
 def check_resized_container(quorate: str) -> None:
     with contained(quorate, "standalone", 256 * MIB, 1) as (servers, (group,)):
         servers.start()
@@ -164,6 +199,8 @@ def compare(quorate: str, only: str, systems: Sequence[str], tally: Tally) -> st
         rows.append([f"{mib} MiB", workload.name, *(f"{count:,}" for count in counts.values())])
     checks: dict[str, Callable[[str], None]] = {
         "two watches on each znode": check_two_watches_on_each_znode,
+        "a directory of ZooKeeper": check_directory_of_zookeeper,
+        "growing znodes": check_growing_znodes,
         "a resized container": check_resized_container,
     }
     for engine in (it for it in ENGINES if it in systems):

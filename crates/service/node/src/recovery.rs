@@ -376,6 +376,8 @@ struct TreeRestorer<'a> {
     builder: Option<TreeBuilder>,
     tree: Option<Tree>,
     recent: RecentEntries,
+    /// The bytes of log that were replayed since the last check for fragmentation.
+    unchecked_bytes: usize,
     snapshot_loaded: &'a mut dyn FnMut(),
 }
 
@@ -386,7 +388,14 @@ impl<'a> TreeRestorer<'a> {
         snapshot_loaded: &'a mut dyn FnMut(),
     ) -> TreeRestorer<'a> {
         let recent = RecentEntries::new(recent);
-        TreeRestorer { config, builder: None, tree: None, recent, snapshot_loaded }
+        TreeRestorer {
+            config,
+            builder: None,
+            tree: None,
+            recent,
+            unchecked_bytes: 0,
+            snapshot_loaded,
+        }
     }
 
     fn builder(&mut self) -> &mut TreeBuilder {
@@ -465,7 +474,19 @@ impl RestoreTarget for TreeRestorer<'_> {
         if at > tree.last_zxid() {
             tree.replay(txn);
             self.recent.push(at, payload);
+            self.unchecked_bytes += payload.len();
+        }
+        // ZooKeeper's log can be longer than the memory, and can change every znode's size.
+        let tolerated = (tree.memory() / 16).max(FRAGMENTED_BYTES_MIN);
+        if self.unchecked_bytes > tolerated {
+            self.unchecked_bytes = 0;
+            if tree.reclaimable_bytes() > tolerated {
+                while tree.compact_next_nodes() {}
+            }
         }
         Ok(())
     }
 }
+
+/// A replay does not compact the tree to free less than this.
+const FRAGMENTED_BYTES_MIN: usize = 1 << 20;

@@ -7,6 +7,8 @@
 //! There are 16 classes per power of two, so at most 7% of a slot larger than 128 bytes is unused.
 //! An empty chunk is returned to the allocator.
 
+mod compaction;
+
 use crate::reserve::ChunkPool;
 use crate::slab::NONE;
 

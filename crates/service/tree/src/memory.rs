@@ -1,4 +1,4 @@
-//! Estimates the memory that the tree uses, so that a server can limit it.
+//! Estimates the memory that the tree uses, so that a server can limit it, and compacts it.
 //!
 //! Each estimate takes constant time. A znode counts with its whole path although the tree stores
 //! only its name, because snapshots, transactions and replies contain the whole path.
@@ -23,6 +23,19 @@ impl Tree {
             + self.nodes.len() * NODE_MEMORY
             + self.sessions.len() * SESSION_MEMORY
             + self.acls.memory()
+    }
+
+    /// The memory that a compaction would free, in bytes. [`Tree::memory`] does not include it.
+    /// This takes one step for each 64 KiB that are partly used.
+    #[must_use]
+    pub fn reclaimable_bytes(&self) -> usize {
+        self.nodes.reclaimable_bytes()
+    }
+
+    /// Continues or begins a compaction, which moves the data of small znodes together. Returns
+    /// whether it has more steps. The tree may change between steps, and all handles stay valid.
+    pub fn compact_next_nodes(&mut self) -> bool {
+        self.nodes.compact_next(NODES_PER_COMPACTION_STEP)
     }
 
     /// Whether the name and data of any znode take more than 4 KiB.
@@ -61,3 +74,5 @@ pub const fn acl_memory(entries: usize, encoded_size: usize) -> usize {
 pub const NODE_MEMORY: usize = 128;
 /// The memory of a session in the tree and in the member's table of deadlines.
 pub const SESSION_MEMORY: usize = 256;
+/// A step copies at most 1 MiB.
+const NODES_PER_COMPACTION_STEP: u32 = 256;

@@ -106,6 +106,8 @@ pub(crate) struct NodeStore {
     index: ChildNameIndex,
     listings: ChildListCaches,
     len: usize,
+    /// The node at which the compaction of `blobs` continues.
+    next_to_compact: u32,
 }
 
 impl NodeStore {
@@ -118,6 +120,7 @@ impl NodeStore {
             index: ChildNameIndex::new(),
             listings: ChildListCaches::default(),
             len: 0,
+            next_to_compact: ROOT,
         };
         let root = nodes.add_record(NONE, "", data, acl, stat);
         assert!(root == ROOT, "the first record is the root's");
@@ -310,6 +313,24 @@ impl NodeStore {
             return self.len - 1;
         }
         self.parent_record(node).map_or(0, |record| record.descendants as usize)
+    }
+
+    pub(crate) fn reclaimable_bytes(&self) -> usize {
+        self.blobs.reclaimable_bytes()
+    }
+
+    /// Compacts the blobs of the next `count` records. Returns whether more follow.
+    pub(crate) fn compact_next(&mut self, count: u32) -> bool {
+        let end = self.next_to_compact.saturating_add(count).min(self.records.end());
+        for node in self.next_to_compact..end {
+            let fields = &mut self.records[node];
+            let is_free = fields.parent == NONE && node != ROOT;
+            if !is_free {
+                fields.blob = self.blobs.compact(fields.blob);
+            }
+        }
+        self.next_to_compact = if end < self.records.end() { end } else { ROOT };
+        self.next_to_compact != ROOT
     }
 
     pub(crate) fn has_large_blobs(&self) -> bool {

@@ -67,6 +67,11 @@ impl<T: SlabValue> Slab<T> {
         self.chunks.push(self.reserve.as_ref().and_then(ChunkPool::take).unwrap_or_else(new_chunk));
     }
 
+    /// The first index that was never used.
+    pub(crate) fn end(&self) -> u32 {
+        self.fresh
+    }
+
     /// Frees a slot.
     pub(crate) fn remove(&mut self, place: u32) {
         let free = self.free;

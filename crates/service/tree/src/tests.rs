@@ -1,5 +1,6 @@
 //! Tests of the tree's individual rules, and of the tree against a model.
 
+mod compaction;
 mod listings;
 mod model;
 mod quotas;

@@ -2,7 +2,8 @@
 
 use super::{DurableEpochs, read_log, recover_member};
 use crate::testing::{
-    CONFIG, SNAPSHOT, append_output, apply, create_node_entry, dirs, journal, register_output,
+    CONFIG, SNAPSHOT, append_output, apply, create_node_entry, create_txn, dirs, encode_txn_record,
+    journal, register_output,
 };
 use crate::{RecentEntryLimits, RecoverError, RecoveredMember, SnapshotTask};
 use base::Zxid;
@@ -10,7 +11,7 @@ use std::path::Path;
 use storage::simulated::SimulatedDisk;
 use storage::{DataDirState, Disk, RecoveryOptions};
 use tree::{Tree, TreeBuilder};
-use wire::{NodeRecord, StatPersisted, TxnDigest, TxnRecord};
+use wire::{NodeRecord, StatPersisted, Txn, TxnDigest, TxnRecord};
 
 const RECENT: RecentEntryLimits = RecentEntryLimits { entries: 500, bytes: 1 << 20 };
 
@@ -204,4 +205,27 @@ fn a_large_snapshot_gives_the_same_tree() {
         });
         assert_eq!(new, old, "{path}");
     }
+}
+
+#[test]
+fn a_log_that_changes_the_sizes_of_znodes_leaves_a_compact_tree() {
+    let disk = SimulatedDisk::default();
+    durable(&disk);
+    let paths = Vec::from_iter((0..3000).map(|n| format!("/{n}")));
+    let creates = paths.iter().map(|path| create_txn(path, &[1; 2500], false, -1));
+    let grown = paths.chunks(10).flat_map(|ten| &ten[1..]);
+    let sets = grown.map(|it| Txn::SetData {
+        path: it.into(),
+        data: Some(&[2; 3000]),
+        version: 1,
+        reconfig: false,
+    });
+    let mut journal = journal(&disk);
+    for (zxid, txn) in (1..).zip(creates.chain(sets)) {
+        journal.perform(append_output(zxid as u64, zxid, encode_txn_record(zxid, 0, txn))).unwrap();
+    }
+    journal.commit().unwrap();
+    let tree = recover(&disk).ok().unwrap().tree;
+    assert_eq!(tree.data(tree.find("/2999").unwrap()), Some(&[2; 3000][..]));
+    assert!(tree.reclaimable_bytes() < 2 << 20, "{}", tree.reclaimable_bytes());
 }

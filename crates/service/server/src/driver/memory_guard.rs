@@ -3,8 +3,8 @@
 //!
 //! The pool's sizes are estimates that leave out fragmentation. If a client deletes most of its
 //! small znodes and then creates larger ones, the freed memory is of no use, and the process grows
-//! although the tree does not. So nothing may grow while the process itself is close to the
-//! system's limit.
+//! although the tree does not. A large process therefore compacts its tree. The allocator's own
+//! blocks cannot be moved, so nothing may grow while the process is close to the system's limit.
 //!
 //! Only the member that admits a write can refuse it, and its own heap may be compact. As a last
 //! resort, a fragmented member therefore takes a snapshot and restarts itself.
@@ -32,6 +32,7 @@ pub(crate) struct MemoryPressureMonitor {
     limits: PoolShares,
     reviewed_at: Time,
     shortage: ShortageDetector,
+    is_compacting: bool,
     /// The allocator is not asked for its free pages again before this time.
     next_release: Time,
     /// The largest size of the tree before and since the last snapshot ended. A start loads a tree
@@ -62,6 +63,7 @@ impl MemoryPressureMonitor {
             limits: PoolShares::default(),
             reviewed_at: Time::ZERO,
             shortage: ShortageDetector::default(),
+            is_compacting: false,
             next_release: Time::ZERO,
             tree_peaks: [0; 2],
             initial_size: None,
@@ -122,7 +124,7 @@ impl MemberDriver {
 
     pub(super) fn check_memory(&mut self, now: Time) {
         let guard = &mut self.memory_guard;
-        guard.reviewed_at = now;
+        let since_review = now.since(std::mem::replace(&mut guard.reviewed_at, now));
         lock(&self.published.system_memory)
             .take()
             .into_iter()
@@ -137,8 +139,22 @@ impl MemberDriver {
         self.member.set_log_backlog_max(log_bytes as u64);
         self.apply_memory_limits(used);
         self.discard_tree_if_necessary();
+        self.compact_tree(size, (since_review / COMPACTION_TIME_DIVISOR).min(REVIEW_EVERY));
         if needs_restart(max, size.charged, initial, used) {
             self.begin_memory_restart(size.charged);
+        }
+    }
+
+    /// Compacts the tree for about `time`, if the process is large and that frees much.
+    fn compact_tree(&mut self, size: ProcessSize, time: Duration) {
+        let guard = &mut self.memory_guard;
+        let budget = guard.settings.memory.bytes.min(guard.system.bytes);
+        if !guard.is_compacting && size.charged > budget / 2 {
+            guard.is_compacting = self.hub.tree().reclaimable_bytes() > budget / WASTE_DIVISOR;
+        }
+        let began = Instant::now();
+        while guard.is_compacting && began.elapsed() < time {
+            guard.is_compacting = self.hub.tree_for_maintenance().compact_next_nodes();
         }
     }
 
@@ -243,6 +259,10 @@ const REVIEW_EVERY: Duration = Duration::from_millis(20);
 const SHORT_PERCENT: usize = 88;
 /// The share from which a fragmented member restarts.
 const RESTART_PERCENT: usize = 95;
+/// A compaction begins when it would free this part of the budget.
+const WASTE_DIVISOR: usize = 32;
+/// A compaction takes at most this part of the time.
+const COMPACTION_TIME_DIVISOR: u32 = 4;
 /// Returning free pages takes at most this part of the time.
 const RELEASE_PAUSE_FACTOR: u32 = 20;
 

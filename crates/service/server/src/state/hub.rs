@@ -82,9 +82,9 @@ impl TreeAndConnections {
         unwrap_or_abort(self.tree.read())
     }
 
-    /// Locks the tree for writing, to change its [`tree::GrowthTally`]. Only the member changes
-    /// anything else.
-    pub(crate) fn tree_for_tally(&self) -> ShardedLockWriteGuard<'_, Tree> {
+    /// Locks the tree for writing, to change its [`tree::GrowthTally`] or to compact it. Only the
+    /// member changes anything else.
+    pub(crate) fn tree_for_maintenance(&self) -> ShardedLockWriteGuard<'_, Tree> {
         unwrap_or_abort(self.tree.write())
     }
 

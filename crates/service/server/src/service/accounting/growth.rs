@@ -16,7 +16,7 @@ use tree::{GrowthTally, containing_subtrees};
 /// Takes the growth since the previous call, and begins a new tally.
 pub(super) fn take_tally(state: &SharedServerState) -> GrowthTally {
     let next = Some(GrowthTally::default());
-    state.hub.tree_for_tally().replace_growth_tally(next).unwrap_or_default()
+    state.hub.tree_for_maintenance().replace_growth_tally(next).unwrap_or_default()
 }
 
 /// Takes the growth of a session whose connection closes, while its address is still known.
@@ -25,7 +25,7 @@ pub(super) fn take_of_session(state: &SharedServerState, session: SessionId) -> 
     if !state.hub.tree().growth_tally().is_some_and(has_grown) {
         return 0;
     }
-    state.hub.tree_for_tally().take_session_growth(session)
+    state.hub.tree_for_maintenance().take_session_growth(session)
 }
 
 /// Removes the tally once measuring has ended. The tree has no clock to do that itself.
@@ -36,7 +36,7 @@ pub(super) fn stop_after_measuring(state: &SharedServerState) {
     let stop = move || loop {
         thread::sleep(left());
         let Some(hub) = hub.upgrade() else { return };
-        let mut tree = hub.tree_for_tally();
+        let mut tree = hub.tree_for_maintenance();
         if left().is_zero() {
             tree.replace_growth_tally(None);
             return;
