@@ -14,6 +14,7 @@ pub use usage::{WatchUsage, watch_memory};
 use base::ConnectionId;
 use metrics::{Distribution, Metrics};
 use rustc_hash::FxHashMap;
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -316,9 +317,10 @@ impl WatchSet {
     }
 
     fn unlink_path(&mut self, connection: ConnectionId, path: &str) {
-        let Some(set) = self.connections.get_mut(&connection) else { return };
+        let Entry::Occupied(mut entry) = self.connections.entry(connection) else { return };
+        let set = entry.get_mut();
         if set.paths.len() == 1 {
-            self.connections.remove(&connection);
+            entry.remove();
         } else {
             set.paths.remove(path);
             set.path_bytes -= path.len();
