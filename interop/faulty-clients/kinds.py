@@ -27,6 +27,8 @@ CREATOR: wire.Acl = [(wire.ALL, "auth", "")]
 LEADER, FOLLOWER = 0, 1
 # How long a client that does not read, or does not finish its frames, stays connected, in seconds.
 HOLD = 2.0
+# About the limit of the tree in such a server. The check fails if it differs, because the tree would not be full.
+TREE_BYTES = 262_000_000
 
 
 class Client:
@@ -141,15 +143,15 @@ def fragmentation(client: Client) -> None:
     """Fills the tree, deletes nine of ten znodes, and fills it again with larger ones."""
     session = client.connect(FOLLOWER)
     for size in (1000, 10_000, 100_000, 900_000):
-        data, paths = bytes(size), client.new_paths(115_000_000 // (size + 150))
+        data, paths = bytes(size), client.new_paths(TREE_BYTES * 5 // 6 // (size + 150))
         client.run(session, (wire.create(path, data) for path in paths), depth=200)
         client.run(session, (wire.delete(path) for n, path in enumerate(paths) if n % 10))
 
 
 def fragmented_tree(client: Client) -> None:
-    """Leaves a full tree that takes twice its size, and then uses the memory for watches and responses."""
+    """Leaves a full tree with many gaps, and then asks for memory for watches and responses."""
     session = client.connect(FOLLOWER)
-    for size, count in ((1000, 120_000), (5000, 22_000)):
+    for size, count in ((1000, TREE_BYTES // 1170), (5000, TREE_BYTES // 6400)):
         data, paths = bytes(size), client.new_paths(count)
         client.run(session, (wire.create(path, data) for path in paths), depth=200)
         if size == 1000:
@@ -162,17 +164,27 @@ def fragmented_tree(client: Client) -> None:
 
 def scattered_deletes(client: Client) -> None:
     """The deleted znodes are neighbours in the running server's memory, but not in a tree loaded from a snapshot."""
-    session, data, paths = client.connect(FOLLOWER), bytes(4000), client.new_paths(30_000)
+    session, data, paths = client.connect(FOLLOWER), bytes(4000), client.new_paths(TREE_BYTES // 4700)
     client.run(session, map(wire.create, paths), depth=200)
     random.Random(0).shuffle(paths)
     client.run(session, (wire.set_data(path, data) for path in paths), depth=200)
     # These writes cause a snapshot.
     client.run(session, (wire.set_data(paths[0], b"") for _ in range(50_000)), depth=200)
-    client.run(session, map(wire.delete, paths[:26_000]), depth=200)
+    client.run(session, map(wire.delete, paths[: len(paths) * 7 // 8]), depth=200)
     for size, kept in ((70_000, 6), (400_000, 3), (1_000_000, 1)):
-        data, paths = bytes(size), client.new_paths(140_000_000 // size)
+        data, paths = bytes(size), client.new_paths(TREE_BYTES // size)
         client.run(session, (wire.create(path, data) for path in paths), depth=5)
         client.run(session, (wire.delete(path) for n, path in enumerate(paths) if n % kept))
+
+
+def changes_during_snapshots(client: Client) -> None:
+    """One small multi changes all znodes of a nearly full tree. Totem's snapshots keep their old versions."""
+    data, session = bytes(500_000), client.connect(FOLLOWER)
+    paths = client.new_paths(TREE_BYTES * 6 // 7 // len(data))
+    client.run(session, (wire.create(path, data) for path in paths), depth=10)
+    change_all = wire.multi(request(f"{path}/child") for path in paths for request in (wire.create, wire.delete))
+    # The large writes cause snapshots.
+    client.run(session, ([wire.set_data(paths[0], data)] * 20 + [change_all]) * 10, depth=7)
 
 
 def long_namespaces(client: Client) -> None:
@@ -185,7 +197,7 @@ def long_namespaces(client: Client) -> None:
 def large_writes_to_a_large_tree(client: Client) -> None:
     """Leaves a long log after the last snapshot, which the members must replay at their restart."""
     data, session = bytes(500_000), client.connect(FOLLOWER)
-    paths = client.new_paths(240)
+    paths = client.new_paths(TREE_BYTES * 6 // 7 // len(data))
     client.run(session, (wire.create(path, data) for path in paths), depth=10)
     client.run(session, (wire.set_data(paths[0], data) for _ in range(700)), depth=10)
 
@@ -361,6 +373,7 @@ KINDS = {
     "fragmentation": Kind(fragmentation),
     "fragmented-tree": Kind(fragmented_tree, create_large_znode, needs_transfer=True),
     "scattered-deletes": Kind(scattered_deletes),
+    "snapshot-changes": Kind(changes_during_snapshots),
     "long-namespaces": Kind(long_namespaces),
     "long-log": Kind(large_writes_to_a_large_tree),
     "watches": Kind(watches),
@@ -371,7 +384,7 @@ KINDS = {
     "identities": Kind(writes_with_identities),
     "expanding-acl": Kind(expanding_acl),
     "large-writes": Kind(large_writes, create_large_znode),
-    "small-operations": Kind(small_operations, lambda client: create_small_znodes(client, 800_000)),
+    "small-operations": Kind(small_operations, lambda client: create_small_znodes(client, 2_000_000)),
     "partial-frames": Kind(partial_frames),
     # Time.
     "abandoned-sessions": Kind(abandoned_sessions),

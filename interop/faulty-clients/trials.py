@@ -16,7 +16,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "support"))
 import wire
 from ensemble import ENGINES, MEMORY_CAP, Ensemble, Member, configured, quorate_command
 from harness import Tally, wait_until
-from kinds import KINDS, LARGE, MEGABYTE, ROOT, selected
+from kinds import KINDS, LARGE, MEGABYTE, ROOT, TREE_BYTES, selected
 from ordinary import OPERATIONS, CheckError, Ordinary
 
 # The ordinary client's requests per second and session.
@@ -36,6 +36,8 @@ class Trial:
 
     def run(self) -> None:
         self.ensemble.start()
+        if abs((limit := int(self.ensemble.members[0].status()["zk_max_tree_bytes"])) / TREE_BYTES - 1) > 0.05:
+            raise CheckError(f"the tree's limit is {limit} bytes: adjust TREE_BYTES in kinds.py")
         phases = {
             "faulty client": self.withstand,
             "lagging follower": self.lag,

@@ -84,6 +84,13 @@ impl<D: Disk> SnapshotTask<D> {
         tree.walk_next(traversal, NODES_PER_LOOK_MAX, &mut |node| node.encode(nodes))
     }
 
+    /// Whether the tree had no memory for this snapshot; see [`Tree::limit_walk_memory`]. The host
+    /// should abort it, and may begin another in its place.
+    #[must_use]
+    pub fn is_abandoned_by(&self, tree: &Tree) -> bool {
+        tree.has_abandoned(&self.walk)
+    }
+
     /// Writes the encoded nodes to the file.
     ///
     /// # Errors

@@ -2,7 +2,8 @@
 //!
 //! When a node changes for the first time after the walk began, the tree first saves the node's old
 //! state here, unless the walk has already listed the node. Memory is therefore needed only for
-//! nodes that change while the walk is in progress.
+//! nodes that change while the walk is in progress. That can be all of them, so a host may limit
+//! it, at the price of walks that must start over.
 
 use crate::acl_cache::AclCache;
 use crate::nodes::NodeStore;
@@ -22,6 +23,10 @@ pub(crate) struct WalkBeforeImages {
     emitted: Vec<u64>,
     /// Nodes that were changed or deleted and are not listed yet, by path.
     saved: BTreeMap<String, NodeBeforeImage>,
+    /// The estimated memory of `saved`.
+    bytes: usize,
+    /// Whether `saved` was dropped, so that the walk can never be completed.
+    is_abandoned: bool,
 }
 
 #[derive(Debug)]
@@ -33,21 +38,40 @@ struct NodeBeforeImage {
 
 impl WalkBeforeImages {
     pub(crate) fn new(start: Zxid) -> WalkBeforeImages {
-        WalkBeforeImages { start, emitted: Vec::new(), saved: BTreeMap::new() }
+        WalkBeforeImages {
+            start,
+            emitted: Vec::new(),
+            saved: BTreeMap::new(),
+            bytes: 0,
+            is_abandoned: false,
+        }
+    }
+
+    pub(crate) fn memory(&self) -> usize {
+        self.bytes
+    }
+
+    pub(crate) fn abandon(&mut self) {
+        *self = WalkBeforeImages { is_abandoned: true, ..WalkBeforeImages::new(self.start) };
+    }
+
+    pub(crate) fn is_abandoned(&self) -> bool {
+        self.is_abandoned
     }
 
     /// Saves a node that is about to change, if the walk still has to list it.
     pub(crate) fn save(&mut self, nodes: &NodeStore, acls: &AclCache, node: u32) {
         let stat = nodes.stat(node);
-        if stat.czxid > self.start.0 || self.is_emitted(node) {
+        if stat.czxid > self.start.0 || self.is_emitted(node) || self.is_abandoned {
             return;
         }
         let mut path = String::new();
         nodes.push_path(node, &mut path);
-        self.saved.entry(path).or_insert_with(|| NodeBeforeImage {
-            data: nodes.blob(node).data.map(Box::from),
-            acl_id: acls.id(nodes.record(node).acl),
-            stat,
+        self.saved.entry(path).or_insert_with_key(|path| {
+            let data = nodes.blob(node).data.map(Box::from);
+            let image = NodeBeforeImage { data, acl_id: acls.id(nodes.record(node).acl), stat };
+            self.bytes += image.memory(path);
+            image
         });
     }
 
@@ -63,7 +87,10 @@ impl WalkBeforeImages {
         }
         self.mark_emitted(node);
         match self.saved.remove(&*now.path) {
-            Some(saved_node) => saved_node.emit(&now.path, list),
+            Some(saved_node) => {
+                self.bytes -= saved_node.memory(&now.path);
+                saved_node.emit(&now.path, list)
+            }
             None => {
                 let size = record_size(&now);
                 list(now);
@@ -85,6 +112,7 @@ impl WalkBeforeImages {
             && size < size_max
             && let Some((path, node)) = self.saved.pop_first()
         {
+            self.bytes -= node.memory(&path);
             size += node.emit(&path, list);
             nodes += 1;
         }
@@ -93,7 +121,7 @@ impl WalkBeforeImages {
 
     /// Whether no deleted nodes remain to be listed.
     pub(crate) fn is_done(&self) -> bool {
-        self.saved.is_empty()
+        self.saved.is_empty() && !self.is_abandoned
     }
 
     #[inline]
@@ -112,6 +140,10 @@ impl WalkBeforeImages {
 }
 
 impl NodeBeforeImage {
+    fn memory(&self, path: &str) -> usize {
+        IMAGE_MEMORY + path.len() + self.data.as_deref().map_or(0, <[u8]>::len)
+    }
+
     fn emit(self, path: &str, list: &mut impl FnMut(NodeRecord<'_>)) -> usize {
         let NodeBeforeImage { data, acl_id, stat } = self;
         let record = NodeRecord { path: Cow::Borrowed(path), data: data.as_deref(), acl_id, stat };
@@ -129,3 +161,6 @@ fn record_size(record: &NodeRecord<'_>) -> usize {
 fn bit_position(node: u32) -> (usize, u64) {
     (node as usize / 64, 1 << (node % 64))
 }
+
+/// The memory of a saved node apart from its path and data, in a map that is half full.
+const IMAGE_MEMORY: usize = 256;

@@ -6,6 +6,7 @@ mod model;
 mod quotas;
 mod random;
 mod snapshot;
+mod walk_memory;
 
 use crate::{
     ApplyOutcome, Config, ContainerReapRules, NodeChangeEvent, OpResult, Tree, TxnResults,

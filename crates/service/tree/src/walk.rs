@@ -20,7 +20,7 @@ use crate::slab::NONE;
 use crate::tree::Tree;
 use base::{SessionId, Zxid};
 use std::borrow::Cow;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use wire::{Acl, NodeRecord};
 
@@ -78,8 +78,18 @@ type TraversalCursor = Arc<TraversalState>;
 
 /// The cursors of the walks in progress. They have their own lock, because a walk begins with only
 /// shared access to the tree. No code blocks while holding this lock.
-#[derive(Debug, Default)]
-pub(crate) struct TraversalCursors(Mutex<Vec<TraversalCursor>>);
+#[derive(Debug)]
+pub(crate) struct TraversalCursors {
+    all: Mutex<Vec<TraversalCursor>>,
+    /// See [`Tree::limit_walk_memory`].
+    saved_bytes_max: AtomicUsize,
+}
+
+impl Default for TraversalCursors {
+    fn default() -> TraversalCursors {
+        TraversalCursors { all: Mutex::default(), saved_bytes_max: AtomicUsize::new(usize::MAX) }
+    }
+}
 
 impl TraversalCursors {
     /// Advances the cursors past a leaf that is about to be removed.
@@ -94,7 +104,7 @@ impl TraversalCursors {
 
     /// The walks that are in progress.
     fn active(&mut self) -> &[TraversalCursor] {
-        let cursors = self.0.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let cursors = self.all.get_mut().unwrap_or_else(PoisonError::into_inner);
         if !cursors.is_empty() {
             remove_dropped_cursors(cursors);
         }
@@ -104,15 +114,18 @@ impl TraversalCursors {
     fn begin(&self, start: Zxid, is_exact: bool) -> TraversalCursor {
         let (next, saved) = (AtomicU32::new(ROOT), Mutex::new(WalkBeforeImages::new(start)));
         let cursor = Arc::new(TraversalState { next, saved, is_exact });
-        let mut cursors = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cursors = self.lock();
         remove_dropped_cursors(&mut cursors);
         cursors.push(Arc::clone(&cursor));
         cursor
     }
 
     fn contains(&self, cursor: &TraversalCursor) -> bool {
-        let cursors = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        cursors.iter().any(|known| Arc::ptr_eq(known, cursor))
+        self.lock().iter().any(|known| Arc::ptr_eq(known, cursor))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Vec<TraversalCursor>> {
+        self.all.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -134,7 +147,8 @@ impl Tree {
         }
     }
 
-    /// Begins a walk for statistics. It is always fuzzy and has no ACLs, so it needs little memory.
+    /// Begins a walk that is not for a snapshot. It is always fuzzy and has no ACLs, so it needs
+    /// little memory.
     pub fn begin_stats_walk(&self) -> SnapshotTraversal {
         SnapshotTraversal {
             cursor: self.cursors.begin(self.last_txn, false),
@@ -151,13 +165,37 @@ impl Tree {
         self.is_exact = true;
     }
 
+    /// The memory of the nodes that are saved for walks, in bytes.
+    #[must_use]
+    pub fn walk_memory(&self) -> usize {
+        self.cursors.lock().iter().map(|cursor| cursor.saved_nodes().memory()).sum()
+    }
+
+    /// Limits the memory of all exact walks. A change that needs more makes the tree abandon the
+    /// newest of them. By default there is no limit.
+    pub fn limit_walk_memory(&self, bytes_max: usize) {
+        self.cursors.saved_bytes_max.store(bytes_max, Ordering::Relaxed);
+    }
+
+    /// Whether this tree has abandoned the walk, which is then never done.
+    #[must_use]
+    pub fn has_abandoned(&self, traversal: &SnapshotTraversal) -> bool {
+        self.cursors.contains(&traversal.cursor) && traversal.cursor.saved_nodes().is_abandoned()
+    }
+
     /// Saves a node for exact walks. Call this before changing any part of the node that a snapshot
     /// stores.
     #[inline]
     pub(crate) fn save_for_exact_walks(&mut self, node: u32) {
         if self.is_exact {
+            let mut room = *self.cursors.saved_bytes_max.get_mut();
             for cursor in self.cursors.active().iter().filter(|cursor| cursor.is_exact) {
-                cursor.saved_nodes().save(&self.nodes, &self.acls, node);
+                let mut saved = cursor.saved_nodes();
+                saved.save(&self.nodes, &self.acls, node);
+                if saved.memory() > room {
+                    saved.abandon();
+                }
+                room -= saved.memory();
             }
         }
     }
@@ -177,9 +215,9 @@ impl Tree {
     }
 
     /// Lists up to `nodes_max` nodes, or about 1 MiB. Parents come first, and the root has the
-    /// empty path. Returns whether more nodes remain. Also returns false if the walk belongs to
-    /// another tree, such as one that this tree has replaced; [`SnapshotTraversal::is_done`] then
-    /// stays false.
+    /// empty path. Returns whether more nodes remain. Also returns false if the walk was
+    /// abandoned, or belongs to another tree, such as one that this tree has replaced;
+    /// [`SnapshotTraversal::is_done`] then stays false.
     pub fn walk_next(
         &self,
         traversal: &mut SnapshotTraversal,
@@ -190,6 +228,9 @@ impl Tree {
             return false;
         }
         let mut nodes = traversal.cursor.saved_nodes();
+        if nodes.is_abandoned() {
+            return false;
+        }
         let mut next = match traversal.cursor.next.load(Ordering::Relaxed) {
             NONE => return nodes.emit_deleted(nodes_max, BATCH_SIZE_MAX, list),
             node => Some(node),

@@ -55,8 +55,8 @@ impl SnapshotSender {
     }
 
     /// The next chunk of the stream. Its size is `target_bytes`, plus up to a MiB more. Returns
-    /// `None` at the end of the stream, and also if the tree was replaced. If the tree was
-    /// replaced, [`SnapshotSender::is_complete`] is false, and the caller must close the link,
+    /// `None` at the end of the stream, and also if the tree was replaced or has abandoned the
+    /// walk. Then [`SnapshotSender::is_complete`] is false, and the caller must close the link,
     /// because the receiver cannot know that the stream is incomplete.
     pub fn next_chunk(&mut self, tree: &Tree, target_bytes: usize) -> Option<Bytes> {
         let mut out = Vec::new();

@@ -138,11 +138,21 @@ impl MemberDriver {
             guard.settings.memory.startup_log_bytes(guard.tree_peaks[0].max(guard.tree_peaks[1]));
         self.member.set_log_backlog_max(log_bytes as u64);
         self.apply_memory_limits(used);
+        self.limit_snapshot_memory(size);
         self.discard_tree_if_necessary();
         self.compact_tree(size, (since_review / COMPACTION_TIME_DIVISOR).min(REVIEW_EVERY));
         if needs_restart(max, size.charged, initial, used) {
             self.begin_memory_restart(size.charged);
         }
+    }
+
+    /// Totem's snapshots keep the old version of each znode that changes, and a few small requests
+    /// can change them all. They get the memory that the process does not use.
+    fn limit_snapshot_memory(&self, size: ProcessSize) {
+        let (system, tree) = (self.memory_guard.system, self.hub.tree());
+        let others = (size.resident + system.stack_bytes()).saturating_sub(tree.walk_memory());
+        let free = percent_of(system.bytes, SHORT_PERCENT).saturating_sub(others);
+        tree.limit_walk_memory(free.max(system.bytes / SNAPSHOT_MEMORY_DIVISOR));
     }
 
     /// Compacts the tree for about `time`, if the process is large and that frees much.
@@ -259,6 +269,8 @@ const REVIEW_EVERY: Duration = Duration::from_millis(20);
 const SHORT_PERCENT: usize = 88;
 /// The share from which a fragmented member restarts.
 const RESTART_PERCENT: usize = 95;
+/// Snapshots always get this part of the system's limit.
+const SNAPSHOT_MEMORY_DIVISOR: usize = 32;
 /// A compaction begins when it would free this part of the budget.
 const WASTE_DIVISOR: usize = 32;
 /// A compaction takes at most this part of the time.

@@ -31,7 +31,7 @@ impl ChunkSource for TreeChunkSource {
     fn next_chunk(&mut self, size_max: usize) -> Result<Option<Bytes>, String> {
         let chunk = self.sender.next_chunk(&self.hub.tree(), size_max);
         if chunk.is_none() && !self.sender.is_complete() {
-            return Err("the tree was replaced while it was being sent".to_owned());
+            return Err(INCOMPLETE.to_owned());
         }
         Ok(chunk)
     }
@@ -48,6 +48,9 @@ impl ChunkSource for TreeChunkSource {
         self.rests
     }
 }
+
+const INCOMPLETE: &str =
+    "the tree was replaced while it was being sent, or more of it changed than fits in memory";
 
 #[cfg(test)]
 mod tests {
@@ -86,6 +89,6 @@ mod tests {
         while let Ok(Some(_)) = result {
             result = source.next_chunk(1);
         }
-        assert_eq!(result.unwrap_err(), "the tree was replaced while it was being sent");
+        assert_eq!(result.unwrap_err(), super::INCOMPLETE);
     }
 }

@@ -14,6 +14,8 @@ pub(crate) struct MemoryBudget {
     pub(crate) bytes: usize,
     /// Where the number comes from, for the log.
     pub(crate) source: &'static str,
+    /// What an idle server takes of it.
+    program_bytes: usize,
 }
 
 impl MemoryBudget {
@@ -22,8 +24,13 @@ impl MemoryBudget {
         let configured = configured.map(|bytes| MemoryBudget {
             bytes: usize::try_from(bytes).unwrap_or(usize::MAX),
             source: "quorate.memoryBudget",
+            program_bytes: PROGRAM_BYTES,
         });
-        configured.unwrap_or(MemoryBudget { bytes: system.bytes, source: system.source })
+        configured.unwrap_or(MemoryBudget {
+            bytes: system.bytes,
+            source: system.source,
+            program_bytes: PROGRAM_BYTES + system.stack_bytes(),
+        })
     }
 
     /// What the tree and the watches may take together: as much as a JVM's usual heap.
@@ -44,7 +51,7 @@ impl MemoryBudget {
     }
 
     fn without_program(self) -> usize {
-        self.bytes - PROGRAM_BYTES.min(self.bytes / 2)
+        self.bytes - self.program_bytes.min(self.bytes / 2)
     }
 }
 
@@ -87,6 +94,11 @@ impl SystemMemoryLimit {
         limits.min().unwrap_or(FALLBACK)
     }
 
+    /// What the unused stacks of threads take of the limit.
+    pub(crate) fn stack_bytes(self) -> usize {
+        if self.counts_mapped { STACK_BYTES } else { 0 }
+    }
+
     /// The memory that the process uses now.
     pub(crate) fn process_size(self) -> ProcessSize {
         let memory = platform::own_memory().unwrap_or_default();
@@ -121,17 +133,28 @@ const FALLBACK: SystemMemoryLimit =
 const LITTLE_MEMORY: usize = 2 << 30;
 /// About what an idle server needs.
 const PROGRAM_BYTES: usize = 16 << 20;
+/// A member has about 16 threads, with 2 MiB each.
+const STACK_BYTES: usize = 32 << 20;
 /// A fast network carries this much in half a second.
 const QUEUE_BYTES_MAX: usize = 64 << 20;
 
 #[cfg(test)]
 mod tests {
-    use super::{FALLBACK, MemoryBudget};
+    use super::{FALLBACK, MemoryBudget, SystemMemoryLimit};
 
     #[test]
     fn configured_budget_overrides_the_system() {
         assert_eq!(MemoryBudget::new(Some(1000), FALLBACK).bytes, 1000);
         assert_eq!(MemoryBudget::new(None, FALLBACK).bytes, 8 << 30);
+    }
+
+    #[test]
+    fn pool_leaves_room_for_stacks_if_the_limit_counts_them() {
+        let pool_mib = |counts_mapped| {
+            let limit = SystemMemoryLimit { bytes: 449 << 20, counts_mapped, ..FALLBACK };
+            MemoryBudget::new(None, limit).pool_bytes() >> 20
+        };
+        assert_eq!((pool_mib(false), pool_mib(true)), (324, 300));
     }
 
     #[test]

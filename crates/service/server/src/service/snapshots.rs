@@ -192,11 +192,40 @@ pub(crate) fn take_snapshot<D: Disk>(
     options: SnapshotOptions,
     server: Option<&Arc<SharedServerState>>,
 ) -> Result<Zxid, (Zxid, storage::Error)> {
-    let walk = connections.tree().begin_walk();
-    let zxid = walk.start;
+    let mut walk = connections.tree().begin_walk();
+    let task = loop {
+        let zxid = walk.start;
+        let failed = |error: storage::Error| (zxid, error);
+        tracing::info!(%zxid, dir = %dir.display(), "Snapshotting: {zxid} to {}", dir.display());
+        let mut task = SnapshotTask::start(disk.clone(), dir, walk, options).map_err(failed)?;
+        write_nodes(&mut task, connections, server).map_err(failed)?;
+        let tree = connections.tree();
+        if !task.is_abandoned_by(&tree) {
+            break task;
+        }
+        // This ends at the latest when the log is full, because the writes then wait.
+        walk = tree.begin_walk();
+        drop(tree);
+        tracing::warn!("the snapshot starts over: more of the tree changed than fits in memory");
+        task.abort().map_err(failed)?;
+    };
+    let zxid = task.zxid();
     let failed = |error: storage::Error| (zxid, error);
-    tracing::info!(%zxid, dir = %dir.display(), "Snapshotting: {zxid} to {}", dir.display());
-    let mut task = SnapshotTask::start(disk.clone(), dir, walk, options).map_err(failed)?;
+    let end = SnapshotTask::<D>::end(&connections.tree());
+    // After a crash, the log must reach every change that the snapshot may have.
+    if server.is_some_and(|it| !await_log(it)) {
+        task.abort().map_err(failed)?;
+        return Err(failed(storage::Error::Poisoned));
+    }
+    task.finish(end).map_err(failed)?;
+    Ok(zxid)
+}
+
+fn write_nodes<D: Disk>(
+    task: &mut SnapshotTask<D>,
+    connections: &TreeAndConnections,
+    server: Option<&Arc<SharedServerState>>,
+) -> Result<(), storage::Error> {
     let mut pacer = match server.is_some_and(|it| it.with_driver(|driver| driver.is_installing)) {
         true => SnapshotPacer::at_full_speed(),
         false => SnapshotPacer::beside_log(),
@@ -204,9 +233,9 @@ pub(crate) fn take_snapshot<D: Disk>(
     loop {
         let began = Instant::now();
         let more = task.encode_next_nodes(&connections.tree());
-        if pacer.is_sync_due(task.write_without_sync().map_err(failed)?) {
+        if pacer.is_sync_due(task.write_without_sync()?) {
             let written = Instant::now();
-            task.sync().map_err(failed)?;
+            task.sync()?;
             pacer.record_sync(written.elapsed());
         }
         let is_log_behind = server.is_some_and(|it| it.published.is_log_behind(it.clock.now()));
@@ -216,17 +245,9 @@ pub(crate) fn take_snapshot<D: Disk>(
             None => thread::yield_now(),
         }
         if !more {
-            break;
+            return Ok(());
         }
     }
-    let end = SnapshotTask::<D>::end(&connections.tree());
-    // After a crash, the log must reach every change that the snapshot may have.
-    if server.is_some_and(|it| !await_log(it)) {
-        task.abort().map_err(failed)?;
-        return Err(failed(storage::Error::Poisoned));
-    }
-    task.finish(end).map_err(failed)?;
-    Ok(zxid)
 }
 
 /// The directory in `dataDir` with the data that the last state transfer replaced.

@@ -73,7 +73,7 @@ impl<'a> ReconcilePlanner<'a> {
     /// Begins a plan that makes `live` match `wanted`.
     #[must_use]
     pub fn new(wanted: &'a Tree, live: &Tree) -> ReconcilePlanner<'a> {
-        let stage = PlannerStage::Removing(live.begin_walk(), DeletePlanner::default());
+        let stage = PlannerStage::Removing(live.begin_stats_walk(), DeletePlanner::default());
         ReconcilePlanner {
             wanted,
             stage,
