@@ -187,7 +187,7 @@ def check_writes_faster_than_the_link(quorate: str, engine: str, far: Sequence[s
             if status_has("has no quorum"):
                 raise CheckError("the status says that a member that is catching up has no quorum")
             servers.wait("the log does", lambda: any("slower than the writes" in log_of(it) for it in servers.members))
-        servers.wait("the status shows the remaining time", lambda: status_has("Member 3 is catching up"))
+        servers.wait("the status shows the remaining time", lambda: status_has(" s to go"))
         servers.wait("the member joins", lambda: can_write(late))
 
 

@@ -68,6 +68,9 @@ pub struct MemberStatus {
     /// The members that are catching up from this one.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub transfers: Vec<StateTransfer>,
+    /// How much has arrived of the snapshot that this member is receiving.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub received_snapshot_bytes: Option<u64>,
 }
 
 /// A snapshot or a long backlog that a member is sending to another one.

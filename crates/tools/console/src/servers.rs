@@ -67,16 +67,19 @@ impl EnsembleEndpoints {
     }
 
     pub(crate) fn all(&self) -> impl Iterator<Item = ServerEndpoint> {
-        self.connect
-            .hosts
-            .iter()
-            .map(|host| ServerEndpoint { host: host.clone(), tls: self.tls.clone() })
+        self.connect.hosts.iter().map(|host| ServerEndpoint {
+            host: host.clone(),
+            tls: self.tls.clone(),
+            time_max: WORD_TIME_MAX,
+        })
     }
 }
 
 /// One client port.
 pub(crate) struct ServerEndpoint {
     pub(crate) host: Host,
+    /// The timeout of [`ServerEndpoint::send_four_letter_word`].
+    pub(crate) time_max: Duration,
     tls: Option<Arc<tls::Client>>,
 }
 
@@ -85,15 +88,6 @@ impl ServerEndpoint {
         &self,
         word: Word,
         argument: &[u8],
-    ) -> io::Result<FourLetterResponse> {
-        self.send_four_letter_word_within(word, argument, WORD_TIME_MAX).await
-    }
-
-    pub(crate) async fn send_four_letter_word_within(
-        &self,
-        word: Word,
-        argument: &[u8],
-        time_max: Duration,
     ) -> io::Result<FourLetterResponse> {
         let request = [word.name().as_bytes(), argument].concat();
         let exchange = async {
@@ -105,10 +99,10 @@ impl ServerEndpoint {
                 None => write_then_read(socket, &request).await,
             }
         };
-        let seconds = time_max.as_secs_f32();
+        let seconds = self.time_max.as_secs_f32();
         let late =
             |_| io::Error::new(io::ErrorKind::TimedOut, format!("no response within {seconds} s"));
-        let text = tokio::time::timeout(time_max, exchange).await.map_err(late)??;
+        let text = tokio::time::timeout(self.time_max, exchange).await.map_err(late)??;
         Ok(match text {
             _ if text.is_empty() => FourLetterResponse::UnknownWord,
             _ if text.starts_with(NOT_SERVING) => FourLetterResponse::NotServing,

@@ -99,11 +99,12 @@ impl MemoryPressureMonitor {
     }
 
     /// The limits of each connection. Every worker may build one reply beyond the buffers' limit,
-    /// so the default for a reply halves until they all fit.
+    /// so the default for a reply halves until they all fit, and doubles if there is room to spare.
     fn connection_limits(&self, used: PoolShares) -> ConnectionLimits {
-        let mut limits = ResourceLimits::new(&self.settings).connection;
         let free = percent_of(self.settings.memory.bytes, SHORT_PERCENT)
             .saturating_sub(used.tree + used.watches);
+        let spare = free.saturating_sub(self.limits.buffers) / self.workers;
+        let mut limits = ResourceLimits::of_connection(&self.settings, spare);
         let fitting = (free / self.workers).max(self.settings.keeper.field_size_max * 2);
         while limits.reply_bytes > fitting && self.settings.config.limits.held.reply_bytes.is_none()
         {
@@ -114,11 +115,12 @@ impl MemoryPressureMonitor {
 }
 
 impl MemberDriver {
-    /// Updates the limits, unless that was done a moment ago.
+    /// Updates the limits and the size of an incoming tree, unless that was done a moment ago.
     #[inline]
     pub(super) fn check_memory_if_due(&mut self, now: Time) {
         if now.since(self.memory_guard.reviewed_at) >= REVIEW_EVERY {
             self.check_memory(now);
+            self.report_incoming_tree(now);
         }
     }
 

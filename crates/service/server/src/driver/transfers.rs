@@ -92,10 +92,13 @@ impl MemberDriver {
                 wall: self.clock.wall(),
             });
         }
-        self.log_incoming_tree(now);
     }
 
-    fn log_incoming_tree(&mut self, now: Time) {
+    /// The receiver reports its progress too, because a ZooKeeper leader does not.
+    pub(super) fn report_incoming_tree(&mut self, now: Time) {
+        if !self.is_installing {
+            *lock(&self.published.received_snapshot_bytes) = self.member.received_tree_bytes();
+        }
         let logged_at = &mut self.transfers.incoming_logged_at;
         let Some(received_bytes) = self.member.received_tree_bytes() else {
             return *logged_at = None;
@@ -104,7 +107,7 @@ impl MemberDriver {
             *logged_at = Some(now);
             tracing::info!(
                 received_bytes,
-                "receiving a snapshot; `quorate ensemble status` shows the remaining time"
+                "receiving a snapshot; `quorate ensemble status` shows the progress"
             );
         }
     }
@@ -128,7 +131,7 @@ fn sort_out_messages(
     facts.extend(deferred.extract_if(.., |fact| !must_wait(fact)));
 }
 
-const INCOMING_LOG_INTERVAL: Duration = Duration::from_secs(10);
+const INCOMING_LOG_INTERVAL: Duration = Duration::from_secs(5);
 
 #[cfg(test)]
 mod tests {

@@ -91,6 +91,7 @@ const RUN_AHEAD_MAX: Duration = Duration::from_secs(5);
 #[cfg(test)]
 mod tests {
     use crate::settings::Settings;
+    use crate::state::limits::ResourceLimits;
     use config::ConfigSources;
 
     fn settings(lines: &str) -> Settings {
@@ -107,6 +108,16 @@ mod tests {
             |lines| settings(lines).member_config_for_disk(&disk).unwrap().checkpoint.log_bytes;
         assert_eq!(log_bytes("autopurge.purgeInterval=1"), Some(32 << 20));
         assert_eq!(log_bytes(""), Some(4 << 30), "without purging, snapshots would only add files");
+    }
+
+    #[test]
+    fn a_reply_may_use_spare_memory_unless_its_limit_is_configured() {
+        let reply_mib = |lines, spare_mib: usize| {
+            let settings = settings(&format!("quorate.memoryBudget=400m\n{lines}"));
+            ResourceLimits::of_connection(&settings, spare_mib << 20).reply_bytes >> 20
+        };
+        assert_eq!([reply_mib("", 59), reply_mib("", 60)], [30, 60]);
+        assert_eq!(reply_mib("quorate.maxReplyBytes=5m", 60), 5);
     }
 
     #[test]

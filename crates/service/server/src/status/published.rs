@@ -36,6 +36,8 @@ pub(crate) struct PublishedMemberState {
     pub(crate) system_memory: Mutex<Option<SystemMemoryLimit>>,
     /// The members that are catching up from this one.
     pub(crate) transfers: Mutex<Vec<four_letter_words::StateTransfer>>,
+    /// How much has arrived of the snapshot that this member is receiving or storing.
+    pub(crate) received_snapshot_bytes: Mutex<Option<u64>>,
     pub(crate) alarms: ActiveAlarms,
     pub(crate) disk: DiskActivity,
     /// Why the server no longer writes, if a write has failed.

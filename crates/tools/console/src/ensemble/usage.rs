@@ -85,7 +85,7 @@ impl UsagePort {
 
     /// The metrics that need no entry in the whitelist.
     async fn basic_metrics(&self) -> Result<BTreeMap<String, usize>, String> {
-        let server = match self {
+        let mut server = match self {
             UsagePort::Client(endpoints) => endpoints.all().next().ok_or("no host is given")?,
             UsagePort::Admin(client) => {
                 let metrics = parse_metrics(&fetch_command(client, Word::Mntr).await?);
@@ -93,8 +93,9 @@ impl UsagePort {
                 return metrics.ok_or_else(|| NOT_SERVING.to_owned());
             }
         };
+        server.time_max = FIRST_RESPONSE_TIME_MAX;
         let report = poll_member(&server, MemberPollReport::default()).await;
-        let status = report.map_err(|error| error.to_string())?.status;
+        let status = report.map_err(|error| format!("{error}; {OTHER_PORTS}"))?.status;
         status.role.ok_or(NOT_SERVING)?;
         let counts = [
             ("znode_count", Some(status.znodes)),
@@ -138,13 +139,14 @@ impl UsagePort {
 
     async fn send(&self, word: Word) -> Result<Response, Omission> {
         let failed = |why: &str| Omission::Failed(why.to_owned());
-        let server = match self {
+        let mut server = match self {
             UsagePort::Client(endpoints) => endpoints.all().next().expect("it has been polled"),
             UsagePort::Admin(client) => {
                 return fetch_command(client, word).await.map_err(Omission::Failed);
             }
         };
-        match server.send_four_letter_word_within(word, &[], RESPONSE_TIME_MAX).await {
+        server.time_max = RESPONSE_TIME_MAX;
+        match server.send_four_letter_word(word, &[]).await {
             Ok(FourLetterResponse::Text(text)) => Ok(Response::Text(text)),
             Ok(FourLetterResponse::NotAllowed) => Err(Omission::NotAllowed),
             Ok(FourLetterResponse::NotServing) => Err(failed(NOT_SERVING)),
@@ -261,7 +263,12 @@ pub(crate) fn fuzz_parsers(text: &str) {
     }
 }
 
+/// Such ports do not respond to a four-letter word.
+const OTHER_PORTS: &str =
+    "an admin server needs http:// or https://, and a TLS port needs --client-configuration";
 const NOT_SERVING: &str = "the server is not serving requests";
+/// A busy ZooKeeper can take two seconds for `mntr`, and a wrong port should not take much longer.
+const FIRST_RESPONSE_TIME_MAX: Duration = Duration::from_secs(5);
 const RESPONSE_TIME_MAX: Duration = Duration::from_secs(20);
 
 #[cfg(test)]

@@ -18,10 +18,9 @@ pub use status::{EnsembleStatus, MemberState};
 
 use super::{MemberPollReport, MonitorState, PolledMember};
 use crate::api::ensemble::{Health, Member, Overview, Role};
-use four_letter_words::StateTransfer;
 use links::MemberLinks;
 use roster::QuorumStatus;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What the last poll shows about the ensemble as a whole.
 struct HealthAssessment {
@@ -52,9 +51,9 @@ impl HealthAssessment {
     fn overview(&self, state: &MonitorState, now: u64) -> Overview {
         let members = self.member_rows(state);
         let mut problems = self.conflicts.clone();
-        let transfers = || state.members.iter().flat_map(transfers_from);
+        let transfers = transfer_messages(state);
         problems.extend(members.iter().flat_map(|member| {
-            let is_catching_up = transfers().any(|it| Some(it.to.to_string()) == member.id);
+            let is_catching_up = transfers.keys().any(|id| Some(id.to_string()) == member.id);
             self::member_problems(member, is_catching_up, now)
         }));
         let runs = |id: &i64| self.roster.running.contains(id);
@@ -63,7 +62,7 @@ impl HealthAssessment {
         problems.extend(self.links.all().filter(is_cut).map(MemberLink::describe));
         problems.extend(state.members.iter().filter_map(differing_settings_warning));
         problems.extend(state.members.iter().flat_map(alarm_messages));
-        problems.extend(transfers().map(ToString::to_string));
+        problems.extend(transfers.into_values());
         let (health, summary) = summarize_health(&members, &self.roster, &problems);
         let elections = state.elections.values().rev().cloned().collect();
         let hints = operator_hints(state, &self.roster);
@@ -269,8 +268,17 @@ fn alarm_messages(polled: &PolledMember) -> impl Iterator<Item = String> {
     raised.map(|alarm| format!("Member {} has the {alarm}", polled.name()))
 }
 
-fn transfers_from(polled: &PolledMember) -> impl Iterator<Item = &StateTransfer> {
-    polled.current_report().into_iter().flat_map(|report| &report.status.transfers)
+/// The progress of each member that is catching up. The sender knows more, but may be a ZooKeeper.
+fn transfer_messages(state: &MonitorState) -> BTreeMap<i64, String> {
+    let reports = state.members.iter().filter_map(PolledMember::current_report);
+    let of_receivers = reports.clone().filter_map(|MemberPollReport { status, .. }| {
+        let (id, size) = (status.id?, status.received_snapshot_bytes? / 1_000_000);
+        let text = format!("Member {id} is catching up: {size} MB of a snapshot received");
+        status.role.is_none().then_some((id, text))
+    });
+    let mut messages = BTreeMap::from_iter(of_receivers);
+    messages.extend(reports.flat_map(|it| &it.status.transfers).map(|it| (it.to, it.to_string())));
+    messages
 }
 
 fn operator_hints(state: &MonitorState, status: &QuorumStatus) -> Vec<String> {

@@ -280,4 +280,5 @@ fn what_cannot_be_checked_is_named_and_changes_no_exit_code() {
     let log = fixture.check(&running);
     assert_line(&log, &["WARN", "the data files are not checked", "snapshot.0"]);
     assert_line(&log, &["WARN", "watches and connections are not checked", &fixture.address]);
+    assert_line(&log, &["needs http://", "needs --client-configuration"]);
 }

@@ -71,6 +71,7 @@ impl ServerView {
             differing_settings: role_status.differing_settings().unwrap_or_default(),
             elections: elections.recent.into(),
             transfers: lock(&self.service.published.transfers).clone(),
+            received_snapshot_bytes: *lock(&self.service.published.received_snapshot_bytes),
             ..own
         }
     }

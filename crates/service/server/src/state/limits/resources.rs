@@ -42,6 +42,20 @@ impl ResourceLimits {
         ResourceLimits { connection, watch_bytes, buffer_bytes, in_flight_bytes }
     }
 
+    /// The limits of a connection while each worker has `spare_bytes` that no other limit claims.
+    /// An operator must be able to list a runaway queue that ZooKeeper lists in the same memory.
+    pub(crate) fn of_connection(settings: &Settings, spare_bytes: usize) -> ConnectionLimits {
+        let held = settings.config.limits.held;
+        let mut limits = ResourceLimits::new(settings).connection;
+        let doubled = (limits.reply_bytes * 2).min(REPLY_BYTES);
+        let configured = held.reply_bytes.or(held.buffer_bytes).or(held.unread_bytes);
+        if configured.is_none() && doubled <= spare_bytes {
+            limits.reply_bytes = doubled;
+            limits.output_bytes = limits.output_bytes.max(doubled + OUTPUT_BESIDE_REPLY_BYTES);
+        }
+        limits
+    }
+
     /// The configuration key of a limit, and its value.
     pub(crate) fn describe(&self, limit: ConnectionLimitKind) -> (&'static str, usize) {
         match limit {

@@ -67,6 +67,14 @@ fn an_alarm_degrades_the_ensemble() {
 }
 
 #[test]
+fn a_member_reports_its_own_progress_under_a_zookeeper_leader() {
+    let late = MemberStatus { received_snapshot_bytes: Some(24_000_000), ..member(3, "", 3) };
+    let state = polled([anonymous("leader"), anonymous("follower"), Some(late)]);
+    let problems = super::overview(&state, 0).problems;
+    assert_eq!(problems, ["Member 3 is catching up: 24 MB of a snapshot received"]);
+}
+
+#[test]
 fn no_voter_may_restart_if_the_quorum_needs_it() {
     let (leader, follower) = (member(1, "leader", 3), member(2, "follower", 3));
     let with_third = |third| polled([Some(leader.clone()), Some(follower.clone()), third]);
