@@ -188,15 +188,21 @@ impl Tree {
     #[inline]
     pub(crate) fn save_for_exact_walks(&mut self, node: u32) {
         if self.is_exact {
-            let mut room = *self.cursors.saved_bytes_max.get_mut();
-            for cursor in self.cursors.active().iter().filter(|cursor| cursor.is_exact) {
-                let mut saved = cursor.saved_nodes();
-                saved.save(&self.nodes, &self.acls, node);
-                if saved.memory() > room {
-                    saved.abandon();
-                }
-                room -= saved.memory();
+            self.save_within_limit(node);
+        }
+    }
+
+    /// Not inlined, so that the other engines pay only for the test in the caller.
+    #[inline(never)]
+    fn save_within_limit(&mut self, node: u32) {
+        let mut room = *self.cursors.saved_bytes_max.get_mut();
+        for cursor in self.cursors.active().iter().filter(|cursor| cursor.is_exact) {
+            let mut saved = cursor.saved_nodes();
+            saved.save(&self.nodes, &self.acls, node);
+            if saved.memory() > room {
+                saved.abandon();
             }
+            room -= saved.memory();
         }
     }
 
