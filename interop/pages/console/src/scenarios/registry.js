@@ -140,7 +140,7 @@ async function writesConflictingOverrides(operator, urls) {
   await operator.sees(operator.main, "0 of 2 instances offered");
 
   await operator.field("Agent").selectOption({ index: 1 });
-  await operator.main.getByText(MARKUP).first().waitFor({ state: "detached" });
+  await operator.sees(operator.main, "1 of 2 instances offered");
   await operator.button("Set service override").click();
   await operator.field("Comment").fill("keep serving");
   await operator.confirm("Save");
