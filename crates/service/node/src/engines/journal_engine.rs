@@ -71,7 +71,7 @@ pub(super) trait JournalEngine:
     /// leader's.
     fn learner(&self, link: LinkId) -> Option<(NodeId, Zxid)>;
 
-    /// See [`MemberEngine::peer`](super::MemberEngine::peer).
+    /// See [`MemberEngine::peer`].
     fn peer(&self, link: LinkId) -> Option<NodeId> {
         self.learner(link).map(|(node, _)| node)
     }

@@ -7,15 +7,16 @@ use base::Rng;
 #[test]
 fn one_pass_frees_what_scattered_deletes_have_left() {
     let mut tree = tree();
-    for n in 0..4000 {
-        let data = vec![n as u8; [100, 1000, 3000][n % 3]];
+    // The empty znodes share chunks with the root, whose handle a free record also has.
+    for n in 0..27_000 {
+        let data = vec![n as u8; [0, 100, 1000][n % 3]];
         apply(&mut tree, 1, &create_as(Kind::Plain, &format!("/{n}"), Some(&data)));
     }
     assert_eq!(tree.reclaimable_bytes(), 0);
-    for n in (0..4000).filter(|n| n % 4 != 0) {
+    for n in (0..27_000).filter(|n| n % 4 != 0) {
         apply(&mut tree, 2, &delete(&format!("/{n}")));
     }
-    assert!(tree.reclaimable_bytes() > 3_900_000);
+    assert!(tree.reclaimable_bytes() > 7_300_000);
     let before = dump(&tree);
     while tree.compact_next_nodes() {}
     assert_eq!(tree.reclaimable_bytes(), 0);
