@@ -138,20 +138,29 @@ impl<E: JournalEngine> JournalEngineAdapter<E> {
                 &self.committed,
             )
         {
-            self.changed = (!self.is_static).then(|| now.clone());
-            (self.committed, self.has_followed) = (now, true);
+            self.set_committed(now);
+            self.has_followed = true;
         }
     }
 
-    /// Whether a difference from the engine's members means that the last reconfiguration is older
-    /// than a change of the files, and not that a reconfiguration is in progress.
+    fn set_committed(&mut self, committed: Membership) {
+        // The files belong to the operator until a reconfiguration has replaced them.
+        let is_dynamic = !self.is_static && committed.version() > 0;
+        self.changed = is_dynamic.then(|| committed.clone());
+        self.committed = committed;
+    }
+
+    /// Whether a difference from the engine's members means that the file or the last
+    /// reconfiguration is outdated, and not that a reconfiguration is in progress.
     fn may_reconfig_be_outdated(&self) -> bool {
-        self.committed.version() > 0
-            && if write_path::for_order(E::ORDER).has_primary() {
-                self.engine.has_delivered_members(self.delivered)
-            } else {
-                self.was_disabled && self.engine.has_members(self.engine.members_in_force())
-            }
+        let logged = self.engine.members_in_force();
+        let has_reconfigured = self.committed.version() > 0;
+        if !write_path::for_order(E::ORDER).has_primary() {
+            return has_reconfigured && self.was_disabled && self.engine.has_members(logged);
+        }
+        // A server that waits to be added needs its own line, which only its file has.
+        (has_reconfigured || logged.is_member(self.me))
+            && self.engine.has_delivered_members(self.delivered)
     }
 
     /// Adopts the memberships in delivered entries.
@@ -189,10 +198,7 @@ impl<E: JournalEngine> JournalEngineAdapter<E> {
         }
         let committed = effective_membership(shown, &self.initial, !has_new_addresses);
         if committed != self.committed {
-            // With a static configuration, the files belong to the operator, and the server does
-            // not rewrite them.
-            self.changed = Some(committed.clone()).filter(|_| !self.is_static);
-            self.committed = committed;
+            self.set_committed(committed);
         }
         self.adopt_engine_membership();
     }

@@ -229,3 +229,12 @@ fn members_that_the_files_have_set_outlast_an_earlier_reconfiguration() {
     assert!(started.engine.configuration().unwrap().voters().eq(1..=4));
     assert!(started.engine.take_changed().unwrap().voters().eq(1..=4), "for the dynamic file");
 }
+
+#[test]
+fn an_edited_file_is_not_shown_before_the_first_reconfiguration() {
+    let text = members("old", 0).to_string().replace("server.3", "server.4");
+    let edited = Membership::of_text(text.as_bytes(), true).unwrap();
+    let mut started = DurableState::new(0).start(edited, false);
+    assert!(started.engine.configuration().unwrap().voters().eq(1..=3));
+    assert_eq!(started.engine.take_changed(), None, "the file stays the operator's");
+}
