@@ -16,6 +16,7 @@ use crate::options::Options;
 use crate::programs::RecipeProgram;
 use crate::random_operator::RandomOperator;
 use crate::report::{Coverage, Report};
+use crate::request_quorums::PendingRequests;
 use crate::scaling::ConfiguredMembership;
 use crate::seen_zxids::SeenZxids;
 use crate::view::TraceViewState;
@@ -183,6 +184,7 @@ pub(crate) struct World {
     /// The membership in the configuration files; `None` for a standalone server.
     pub(crate) files: Option<ConfiguredMembership>,
     pub(crate) operator: RandomOperator,
+    pub(crate) pending_requests: PendingRequests,
     /// When a member last became leader, or took over the expiry of sessions.
     pub(crate) led_since: Time,
     /// When the members first agreed and served all clients after the last fault.
@@ -255,6 +257,7 @@ impl World {
                 .as_ref()
                 .map(|it| ConfiguredMembership { setup: it.setup.clone(), edits: Vec::new() }),
             operator: RandomOperator::default(),
+            pending_requests: PendingRequests::default(),
             led_since: Time::ZERO,
             converged_at: None,
             healed: false,

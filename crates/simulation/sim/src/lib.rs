@@ -50,6 +50,7 @@ mod reconfigure;
 mod replay;
 mod report;
 mod request_order_checks;
+mod request_quorums;
 pub mod sandbox;
 mod scaling;
 pub mod scenario;

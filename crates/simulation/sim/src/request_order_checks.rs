@@ -17,6 +17,7 @@ impl World {
         transactions: &[(Zxid, ItemBytes)],
     ) -> StepResult {
         for (at, record) in transactions {
+            self.check_request_on_quorum(*at)?;
             self.ended_sessions.extend(closed_session(record));
             self.record_appended_txn(member, PERIOD, *at, record)?;
             let machine = &mut self.machines[member];
@@ -42,6 +43,7 @@ impl World {
             let what = format!("member {node} recovered {has:#x}; durable was {durable:#x}");
             return Err(Violation::new("durability", what));
         }
+        self.pending_requests.record_recovery(machine.node, &journal.slots);
         machine.slots = Some(Box::default());
         (machine.tip, machine.durable, machine.tip_before_truncation, machine.installing) =
             (state, state, None, None);

@@ -146,6 +146,7 @@ impl World {
         match outcome {
             Ok(JournalCommitOutcome::Durable(upto)) => {
                 machine.record_sync();
+                self.pending_requests.record_sync(machine.node);
                 machine.record_stored_vote();
                 self.trace_disk_sync(member);
                 self.run_journal_maintenance(member)?;
@@ -278,6 +279,7 @@ impl World {
             }
             self.record_logged(member, logged)?;
             self.remember_logged_requests(member, &output);
+            self.record_logged_requests(member, &output);
             if let Output::BeginInstall { at } = &output {
                 let coming = self.snapshot_last_key(*at);
                 if let Some(slots) = &mut self.machines[member].slots {

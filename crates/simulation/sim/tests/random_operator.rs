@@ -14,10 +14,7 @@ fn keeps_one_history(engine: EngineKind) {
     assert!(count(Fault::WrongFiles) > 100 && count(Fault::MissingVolumes) > 5, "{coverage}");
     assert!(coverage.ranked_survivors > 50, "{coverage}");
     assert!(coverage.checked.commits > 5_000, "{coverage}");
-    assert!(
-        coverage.count(RareCase::QuorumAfterEdit) > 500 || engine == EngineKind::Totem,
-        "{coverage}"
-    );
+    assert!(coverage.count(RareCase::QuorumAfterEdit) > 500, "{coverage}");
 }
 
 /// Runs ensembles whose only faults are missing volumes.

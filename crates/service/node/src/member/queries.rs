@@ -36,6 +36,11 @@ impl<S: SharedTreeAccess> Member<S> {
         Some(self.engine.replica()?.status().members)
     }
 
+    /// With Totem, the last configuration in the log, which may not be committed yet.
+    pub fn ring_configuration(&self) -> Option<replication::Configuration> {
+        Some(self.engine.replica()?.status().configuration)
+    }
+
     /// Whether the engine is Totem, and is forming a new ring.
     #[must_use]
     pub fn is_ring_broken(&self) -> bool {
