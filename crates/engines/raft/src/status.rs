@@ -136,6 +136,11 @@ impl Raft {
         self.core.links.set_config_summary(summary, self.core.log.configuration().1, out);
     }
 
+    /// Takes the addresses of a configuration file that this member has reread.
+    pub fn reload_addresses(&mut self, file: &Configuration) {
+        self.core.links.reload_addresses(file);
+    }
+
     /// Sets when this member founds an ensemble if it has no data. Call it right after the start,
     /// and whenever the value changes.
     pub fn set_bootstrap(&mut self, bootstrap: broadcast::BootstrapPolicy, now: base::Time) {

@@ -21,6 +21,7 @@ mod files;
 mod folded;
 mod founding;
 mod generations;
+mod imported;
 mod only_voter;
 mod records;
 mod registers;
@@ -32,6 +33,8 @@ pub(crate) use founding::MissingInitialVoters;
 pub(crate) use generations::is_same_disk;
 pub(crate) use records::MemberRecords;
 pub use registers::LOST;
+
+pub use imported::{founding_registers, member_registers};
 
 use crate::configuration::Configuration;
 use crate::identity::{EnsembleIdentity, IdentityStage, TOKENS_MAX, new_disk_token};
@@ -473,19 +476,6 @@ impl AdmissionState {
         self.required_lsn =
             effects.journal.persist(registers::register_record(name, value), effects.out);
     }
-}
-
-/// The journal registers for a member that starts a new ensemble from existing data. `random`
-/// becomes the identity.
-#[must_use]
-pub fn founding_registers(me: NodeId, random: u64) -> Vec<(&'static str, i64)> {
-    let disk = new_disk_token(me, std::iter::empty(), random);
-    let identity = registers::identity_registers(&EnsembleIdentity {
-        stage: IdentityStage::Confirmed,
-        tokens: vec![disk],
-    });
-    let all = [(registers::DISK_TOKEN, disk)].into_iter().chain(identity);
-    all.map(|(name, value)| (name, value.cast_signed())).collect()
 }
 
 fn emit_notice(notice: OperatorNotice, out: &mut Vec<Output>) {

@@ -38,7 +38,9 @@ mod valid_log;
 pub mod view;
 mod window;
 
-pub use admission::{AdmissionState, ConfigFileSummary, LOST, founding_registers};
+pub use admission::{
+    AdmissionState, ConfigFileSummary, LOST, founding_registers, member_registers,
+};
 pub use base_candidates::CompactionPoints;
 pub use broadcast::{MembershipStatus, SettingDifference};
 pub use configuration::{Configuration, ConfigurationError, MEMBERS_MAX};

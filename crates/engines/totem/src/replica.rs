@@ -49,6 +49,7 @@ mod tests;
 #[cfg(test)]
 pub(crate) mod transcript;
 mod transport;
+mod udp_probes;
 mod view;
 
 pub use config::{Config, EPOCH, HISTORY, PersistedState, RECEIVED_STATE, RING, Transport};
@@ -58,6 +59,7 @@ pub use replication::{ConfigFileSummary, MembershipStatus, SettingDifference};
 pub use settings::SettingsSource;
 pub use status::{Role, Status};
 pub use transport::DATAGRAMS;
+pub use udp_probes::UdpPath;
 pub use view::decode;
 
 use crate::contract::{self, DiagnosticEvent};

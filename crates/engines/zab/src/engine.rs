@@ -1,6 +1,7 @@
 //! The engine: dispatches each input to the member's current role, and switches roles when one
 //! ends.
 
+mod reload;
 mod start;
 mod votes;
 
@@ -436,8 +437,12 @@ impl Machine for Zab {
                 Role::Looking(_) | Role::Halted => {}
             },
         }
-        if !matches!(self.role, Role::Halted) {
-            self.mesh.listen_if_listed(&self.core, out);
+        if !matches!(self.role, Role::Halted)
+            && self.mesh.listen_if_listed(&self.core, out)
+            && !matches!(self.role, Role::Looking(_))
+        {
+            // A member that has moved would take its old addresses from a stored notification.
+            self.mesh.clear_last_messages();
         }
     }
 

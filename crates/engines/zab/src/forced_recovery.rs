@@ -28,8 +28,9 @@ impl CommonMemberState {
             return Ok(());
         };
         Err(RefusalReason::BeforeRecovery.with_text(format!(
-            "{outdated} has data from before the ensemble was recovered, which may be the only \
-             copy of some writes; to let it join, stop it and move its version-2 directories aside"
+            "{outdated} has data from before the ensemble was recovered or restored, which may be \
+             the only copy of some writes; to let it join, stop it and move its version-2 \
+             directories aside"
         )))
     }
 

@@ -247,9 +247,9 @@ impl EnsembleEvent {
             EnsembleEvent::ElectionStarted { .. } => "looking for a leader",
             EnsembleEvent::VoteChanged { .. } => "voting for another member",
             EnsembleEvent::ElectionStalled { .. } => {
-                "there is no leader yet: this member has no quorum; if the missing voters are \
-                 permanently lost, see \"Recover from a lost quorum\" in \
-                 docs/operating/ensembles.md"
+                "there is no leader yet: this member has no quorum; `quorate ensemble status` names \
+                 the cause. If the missing voters are permanently lost, see \"Recover from a lost \
+                 quorum\" in docs/operating/runbook.md"
             }
             EnsembleEvent::Notice(notice) => notice.message(),
             EnsembleEvent::ElectionDecided { .. } => "the election is decided",

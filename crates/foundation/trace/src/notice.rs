@@ -141,7 +141,7 @@ impl OperatorNotice {
             OperatorNotice::Diverged { .. } => {
                 "this member's tree differs from the ensemble's, and it has stopped serving. Restart \
                  it: it then moves its files aside and fetches the ensemble's data. If several \
-                 members report this, first read \"A member has diverged\" in docs/operating/ensembles.md"
+                 members report this, first read \"A member has diverged\" in docs/operating/runbook.md"
             }
             OperatorNotice::FoundedWithout { .. } => {
                 "this ensemble was founded without a voter that has other data, so this member does \

@@ -26,6 +26,7 @@ mod ensemble;
 mod error;
 mod flags;
 pub mod keys;
+pub mod member_change;
 mod model;
 pub mod properties;
 mod settings;

@@ -200,6 +200,20 @@ pub trait MemberEngine:
         let _ = (members, settings, out);
     }
 
+    /// Takes new server lines while the member serves; see [`Member::reload_server_lines`]. Returns
+    /// false if the engine cannot do that.
+    ///
+    /// [`Member::reload_server_lines`]: crate::Member::reload_server_lines
+    fn reload_server_lines(
+        &mut self,
+        now: Time,
+        lines: &Membership,
+        out: &mut Vec<Output>,
+    ) -> bool {
+        let _ = (now, lines, out);
+        false
+    }
+
     /// Sets when this member founds an ensemble if it has no data.
     fn set_bootstrap(&mut self, now: Time, bootstrap: BootstrapPolicy, out: &mut Vec<Output>) {
         let _ = (now, bootstrap, out);

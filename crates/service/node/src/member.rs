@@ -12,6 +12,7 @@ mod perform;
 mod queries;
 mod read_only;
 mod run_ahead;
+mod server_lines;
 mod settings;
 #[cfg(test)]
 mod tests;

@@ -27,7 +27,9 @@ mod frozen;
 mod history;
 mod marker;
 mod new_ensemble;
+mod past_log;
 mod rank;
+mod restore;
 mod source;
 mod target;
 #[cfg(test)]
@@ -38,6 +40,7 @@ pub use history::PointInTimeReader;
 pub use marker::EngineDirs;
 pub use new_ensemble::SurvivorData;
 pub use rank::SurvivorLogPosition;
+pub use restore::RestoreOrigin;
 pub use source::{DataSummary, LastLogPosition};
 
 use crate::{RecoverError, SnapshotOptions, offline_engine_log};

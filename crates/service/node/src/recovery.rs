@@ -352,7 +352,7 @@ fn catch_up_log_bytes_max<D: Disk>(disk: &D, dirs: &DataDirs, snapshot_factor: f
     Some((newest.first()?.len as f64 * snapshot_factor) as u64)
 }
 
-fn open_recovery<D: Disk>(
+pub(crate) fn open_recovery<D: Disk>(
     disk: &D,
     dirs: &DataDirs,
     options: RecoveryOptions,
@@ -371,10 +371,10 @@ pub(crate) fn close_orphan_sessions(tree: &mut Tree) {
 }
 
 /// Builds the tree from the parts of a snapshot, and then applies transactions to it.
-struct TreeRestorer<'a> {
+pub(crate) struct TreeRestorer<'a> {
     config: tree::Config,
     builder: Option<TreeBuilder>,
-    tree: Option<Tree>,
+    pub(crate) tree: Option<Tree>,
     recent: RecentEntries,
     /// The bytes of log that were replayed since the last check for fragmentation.
     unchecked_bytes: usize,
@@ -382,7 +382,7 @@ struct TreeRestorer<'a> {
 }
 
 impl<'a> TreeRestorer<'a> {
-    fn new(
+    pub(crate) fn new(
         config: tree::Config,
         recent: RecentEntryLimits,
         snapshot_loaded: &'a mut dyn FnMut(),

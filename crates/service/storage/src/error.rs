@@ -32,7 +32,7 @@ pub enum Error {
     #[error(
         "{}: {damage} at byte {offset} (after zxid {after}); recovery refuses to skip what may have \
          been acknowledged: restore the file from a backup, or on a member of a healthy ensemble \
-         move its version-2 directory aside and let it synchronize",
+         move all but myid out of dataDir and dataLogDir, and let it synchronize",
         path.display()
     )]
     Corrupt {
@@ -94,15 +94,16 @@ pub enum Error {
     /// A member has snapshots, but its log directory is missing.
     #[error(
         "{}: missing, although snapshots exist: writes acknowledged after the last snapshot are \
-         lost, and this member must not vote: correct dataLogDir, or move version-2 of dataDir \
-         aside and let the member synchronize",
+         lost, and this member must not vote: correct dataLogDir, or move all but myid out of \
+         dataDir and let the member synchronize",
         .0.display()
     )]
     LostLogs(PathBuf),
     /// There are logs but no snapshot, which means that the snapshot was lost.
     #[error(
         "{}: no snapshot found, but there are log entries: restore a snapshot, or set \
-         zookeeper.snapshot.trust.empty=true once if this server never took one", .0.display()
+         zookeeper.snapshot.trust.empty=true once if this server never took one; on a member of a \
+         healthy ensemble, move all but myid out of dataDir and dataLogDir, and let it synchronize", .0.display()
     )]
     NoSnapshot(PathBuf),
     /// Snapshots exist, but none of them is valid.

@@ -8,6 +8,7 @@
 
 mod disk;
 mod lock;
+mod owner;
 #[cfg(test)]
 mod tests;
 

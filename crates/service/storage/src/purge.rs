@@ -33,6 +33,7 @@ pub fn purge<D: Disk>(disk: &D, dirs: &DataDirs, retain: usize) -> Result<Vec<Pa
     let needed = logs_found.iter().rposition(|log| log.first <= oldest).unwrap_or(0);
     doomed.extend(logs_found.into_iter().take(needed).map(|log| log.path));
 
+    doomed.extend(crate::journal::archived_up_to(disk, &logs, oldest)?);
     for path in &doomed {
         disk.remove(path).at(path)?;
     }

@@ -20,7 +20,7 @@ use crate::slab::NONE;
 use crate::tree::Tree;
 use base::{SessionId, Zxid};
 use std::borrow::Cow;
-use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use wire::{Acl, NodeRecord};
 
@@ -83,11 +83,17 @@ pub(crate) struct TraversalCursors {
     all: Mutex<Vec<TraversalCursor>>,
     /// See [`Tree::limit_walk_memory`].
     saved_bytes_max: AtomicUsize,
+    /// False only if no exact walk is in progress.
+    may_be_exact: AtomicBool,
 }
 
 impl Default for TraversalCursors {
     fn default() -> TraversalCursors {
-        TraversalCursors { all: Mutex::default(), saved_bytes_max: AtomicUsize::new(usize::MAX) }
+        TraversalCursors {
+            all: Mutex::default(),
+            saved_bytes_max: AtomicUsize::new(usize::MAX),
+            may_be_exact: AtomicBool::new(false),
+        }
     }
 }
 
@@ -117,6 +123,7 @@ impl TraversalCursors {
         let mut cursors = self.lock();
         remove_dropped_cursors(&mut cursors);
         cursors.push(Arc::clone(&cursor));
+        self.may_be_exact.fetch_or(is_exact, Ordering::Relaxed);
         cursor
     }
 
@@ -138,8 +145,17 @@ fn remove_dropped_cursors(cursors: &mut Vec<TraversalCursor>) {
 impl Tree {
     /// Begins a walk. Other walks may be in progress.
     pub fn begin_walk(&self) -> SnapshotTraversal {
+        self.walk_with(self.cursors.begin(self.last_txn, self.is_exact))
+    }
+
+    /// Begins a walk that is exact even without [`Tree::walk_exactly`].
+    pub fn begin_exact_walk(&self) -> SnapshotTraversal {
+        self.walk_with(self.cursors.begin(self.last_txn, true))
+    }
+
+    fn walk_with(&self, cursor: TraversalCursor) -> SnapshotTraversal {
         SnapshotTraversal {
-            cursor: self.cursors.begin(self.last_txn, self.is_exact),
+            cursor,
             digest: self.digest_applied(),
             start: self.last_txn,
             sessions: self.sessions().collect(),
@@ -187,14 +203,16 @@ impl Tree {
     /// stores.
     #[inline]
     pub(crate) fn save_for_exact_walks(&mut self, node: u32) {
-        if self.is_exact {
+        if *self.cursors.may_be_exact.get_mut() {
             self.save_within_limit(node);
         }
     }
 
-    /// Not inlined, so that the other engines pay only for the test in the caller.
+    /// Not inlined, so that a write usually pays only for the test in the caller.
     #[inline(never)]
     fn save_within_limit(&mut self, node: u32) {
+        let has_exact = self.cursors.active().iter().any(|cursor| cursor.is_exact);
+        *self.cursors.may_be_exact.get_mut() = has_exact;
         let mut room = *self.cursors.saved_bytes_max.get_mut();
         for cursor in self.cursors.active().iter().filter(|cursor| cursor.is_exact) {
             let mut saved = cursor.saved_nodes();

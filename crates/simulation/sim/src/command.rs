@@ -59,7 +59,8 @@ pub struct Arguments {
     /// With standalone or members: add greedy clients, and make all limits small
     #[arg(long)]
     greedy: bool,
-    /// With members: the operator ignores the runbook, edits files at random and loses volumes
+    /// With members: the operator ignores the runbook, edits files at random and loses volumes.
+    /// With recipes: it restores a backup while the clients use locks
     #[arg(long, conflicts_with = "damage")]
     operator: bool,
     /// With recipes: run only this recipe instead of a random one
@@ -170,8 +171,15 @@ impl Arguments {
         if self.greedy && !matches!(kind, SimulationKind::Standalone | SimulationKind::Members) {
             return Err("--greedy works only with standalone and members".to_owned());
         }
-        if self.operator && kind != SimulationKind::Members {
-            return Err("--operator works only with members".to_owned());
+        if self.operator
+            && !matches!(
+                (kind, &self.recipe),
+                (SimulationKind::Members, _) | (SimulationKind::Recipes, None)
+            )
+        {
+            return Err(
+                "--operator works only with members, or recipes without --recipe".to_owned()
+            );
         }
         let simulator = self.simulator(kind);
         if kind == SimulationKind::Commit && self.replay.is_none() && !self.quiet {

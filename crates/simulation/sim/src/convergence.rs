@@ -45,7 +45,7 @@ impl World {
         }
         self.abandon_some_sessions();
         let calm = self.options.duration / 4 + Duration::from_secs(1);
-        self.schedule(calm, Event::CheckConvergence);
+        self.schedule_at(self.now.max(self.operator.stopped_until) + calm, Event::CheckConvergence);
         Ok(())
     }
 
@@ -224,6 +224,7 @@ impl World {
     }
 
     fn finish_run(&mut self) -> StepResult {
+        self.check_past_states()?;
         let required = self.members_that_must_serve();
         for member in &required {
             self.record_tree(*member)?;

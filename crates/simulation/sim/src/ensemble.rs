@@ -60,6 +60,8 @@ pub struct EnsembleOptions {
     pub has_random_operator: bool,
     /// Whether the files leave `quorate.bootstrap` at its default.
     pub has_default_bootstrap: bool,
+    /// Whether the operator restores a backup while the clients run.
+    pub has_restores: bool,
     /// With Paxos, the member that has a higher priority than the others.
     pub preferred_leader: Option<NodeId>,
 }
@@ -159,6 +161,7 @@ impl EnsembleOptions {
             preferred_leader: None,
             has_random_operator: false,
             has_default_bootstrap: true,
+            has_restores: false,
             joiners,
             reconfig: changes || rng.one_in(8),
             setup: membership,

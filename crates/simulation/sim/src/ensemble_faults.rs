@@ -19,6 +19,12 @@ pub(crate) enum DeferredFaultStep {
     /// The only member that has its volume starts.
     StartSurvivor(usize),
     ReturnVolumes,
+    /// The next step of `quorate ensemble change`.
+    ChangeMembers,
+    /// A member reloads the lines that the operator has written.
+    Reload(usize),
+    BackUp,
+    Restore,
 }
 
 impl World {
@@ -150,6 +156,14 @@ impl World {
                 self.machines[member].is_kept_down = false;
                 return self.start_member(member);
             }
+            DeferredFaultStep::ChangeMembers => return self.continue_member_change(),
+            DeferredFaultStep::Reload(member) => {
+                if let Some((lines, _)) = self.machines[member].next_file.take_if(|it| !it.1) {
+                    return self.reload_lines(member, lines);
+                }
+            }
+            DeferredFaultStep::BackUp => self.take_backup(),
+            DeferredFaultStep::Restore => return self.restore_backup(),
             DeferredFaultStep::ReturnVolumes => self.restore_missing_volumes(),
             DeferredFaultStep::PauseAgain(member, pause) => self.pause_repeatedly(member, pause),
             DeferredFaultStep::Restart(member) => {

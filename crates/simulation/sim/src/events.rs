@@ -272,6 +272,7 @@ impl World {
             options,
         };
         world.run_listed_members();
+        world.schedule_restores();
         world
     }
 

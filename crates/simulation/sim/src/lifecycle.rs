@@ -41,7 +41,8 @@ impl World {
     /// Starts the member on its disk.
     pub(crate) fn start_member(&mut self, member: usize) -> StepResult {
         let machine = &mut self.machines[member];
-        if machine.is_kept_down || machine.host.is_some() {
+        if machine.is_kept_down || machine.host.is_some() || self.now < self.operator.stopped_until
+        {
             return Ok(());
         }
         self.install_edited_config(member);

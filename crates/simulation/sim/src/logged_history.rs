@@ -58,6 +58,8 @@ pub struct LoggedHistory {
     by_zxid: BTreeMap<i64, i64>,
     /// The last zxid that any member has logged.
     last_logged_zxid: i64,
+    /// The zxid of the state before all entries, whose key is 0. It is not 0 after a restore.
+    first_zxid: i64,
 }
 
 impl LoggedHistory {
@@ -72,14 +74,39 @@ impl LoggedHistory {
         LoggedHistory { logs_session_resumes: true, ..LoggedHistory::for_term_order() }
     }
 
+    /// Forgets all entries, because the ensemble starts again from a restored state.
+    pub(crate) fn restart_at(&mut self, first: Zxid) -> Result<(), Violation> {
+        let LoggedHistory { keys_include_term, logs_session_resumes, last_logged_zxid, .. } = *self;
+        if first.0 <= last_logged_zxid {
+            let what = format!("the restored state has {first}, after {last_logged_zxid:#x}");
+            return Err(Violation::new("order.back", what));
+        }
+        *self = LoggedHistory {
+            keys_include_term,
+            logs_session_resumes,
+            first_zxid: first.0,
+            last_logged_zxid: first.0,
+            ..LoggedHistory::default()
+        };
+        Ok(())
+    }
+
+    pub(crate) fn opened_sessions(&self) -> impl Iterator<Item = i64> {
+        self.session_open_zxids.keys().copied()
+    }
+
     /// The key of an entry. The term is used only with Raft.
     pub(crate) fn entry_key(&self, term: u64, at: Zxid) -> i64 {
-        if self.keys_include_term { term.cast_signed() << 32 | at.0 } else { at.0 }
+        if self.keys_include_term {
+            term.cast_signed() << 32 | (at.0 - self.first_zxid)
+        } else {
+            at.0
+        }
     }
 
     /// The zxid of the entry with this key.
     pub(crate) fn zxid_of(&self, key: i64) -> i64 {
-        if self.keys_include_term { key & 0xffff_ffff } else { key }
+        if self.keys_include_term { (key & 0xffff_ffff) + self.first_zxid } else { key }
     }
 
     /// The key of the last decided entry.
@@ -121,7 +148,7 @@ impl LoggedHistory {
             );
             return Err(Violation::new("order.conflict", what));
         }
-        if key <= tip || at.0 <= self.zxid_of(tip) {
+        if key <= tip || at.0 <= self.zxid_of(tip).max(self.first_zxid) {
             return Err(Violation::new("order.back", format!("{at} was logged after {tip:#x}")));
         }
         let mut txn = checker_records::to_commit_record(at, record)?;
@@ -194,6 +221,9 @@ impl LoggedHistory {
     /// The key of the decided entry with this zxid. A zxid that starts an epoch has no entry, and
     /// maps to the last entry before it.
     pub(crate) fn decided_key_at(&self, zxid: i64) -> i64 {
+        if zxid == self.first_zxid {
+            return 0;
+        }
         let known = if self.keys_include_term { &self.by_zxid } else { &self.epochs };
         known.get(&zxid).copied().unwrap_or(zxid)
     }
@@ -334,6 +364,13 @@ impl LoggedHistory {
         }
         let what = format!("after {key:#x} one tree has digest {digest:#x}, another {known:#x}");
         Err(Violation::new("digest.agreement", what))
+    }
+
+    /// About `count` decided zxids with the digests of their trees, evenly spaced.
+    pub(crate) fn sample_digests(&self, count: usize) -> Vec<(i64, u64)> {
+        let decided = self.digests.iter().rev().filter(|(key, _)| self.is_decided(**key));
+        let spaced = decided.step_by(self.digests.len() / (count + 1) + 1).skip(1);
+        spaced.map(|(key, digest)| (self.zxid_of(*key), *digest)).collect()
     }
 
     /// Forgets all entries after `last`, the end of a restarted server's log. A standalone server

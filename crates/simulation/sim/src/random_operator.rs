@@ -40,6 +40,11 @@ pub(crate) struct RandomOperator {
     installed: Vec<Configuration>,
     /// Each set of voters that a leader has had, with the last entry that it had logged then.
     leaders_voters: Vec<(replication::Configuration, i64)>,
+    /// The goal of `quorate ensemble change`, while the operator follows that command.
+    pub(crate) wanted: Option<Membership>,
+    pub(crate) backup: Option<tree::Tree>,
+    /// No member starts before this time, because a restore is waiting.
+    pub(crate) stopped_until: Time,
 }
 
 impl Options {
@@ -93,7 +98,7 @@ impl SimMachine {
 
     /// Takes the disk of `other`, and returns the site as it was. The clock, the settings and the
     /// firewall belong to the machine, so they stay.
-    fn swap_volume(&mut self, mut other: SimMachine) -> SimMachine {
+    pub(crate) fn swap_volume(&mut self, mut other: SimMachine) -> SimMachine {
         (other.start_count, other.clock) = (self.start_count, self.clock.clone());
         other.keeper_config = Arc::clone(&self.keeper_config);
         (other.cannot_dial_until, other.can_dial) = (self.cannot_dial_until, self.can_dial.clone());
@@ -165,7 +170,8 @@ impl World {
         Err(Violation::new("quorum", what))
     }
 
-    /// Writes the same server lines into the files of some members, and restarts those.
+    /// Writes the same server lines into the files of some members, which reload them or restart.
+    /// Or makes those lines the goal of `quorate ensemble change`.
     pub(crate) fn write_wrong_files(&mut self, hold: Duration) -> bool {
         if !self.has_bootstrapped() {
             return false;
@@ -185,6 +191,19 @@ impl World {
             true => self.rng.pick(&self.operator.files).clone(),
             false => self.draw_server_lines(),
         };
+        // In a third of the seeds, the operator only follows the command. Most of those seeds have
+        // static files.
+        let is_careful = self.run.seed.is_multiple_of(3);
+        if is_careful && !self.run.seed.is_multiple_of(9) && !self.has_wrong_files() {
+            for member in self.listed_members() {
+                let lines = self.server_lines(member).expect("it is in an ensemble").own;
+                self.restart_with_lines(member, lines.with_version(0), false);
+            }
+        }
+        if is_careful || self.rng.one_in(8) {
+            self.begin_member_change(file.with_version(0));
+            return true;
+        }
         let (reconfig, percent) = (self.rng.one_in(2), *self.rng.pick(&[30, 60, 100, 100]));
         let pause = hold / 4 * self.rng.below(2) as u32;
         for member in 0..self.machines.len() {
@@ -192,7 +211,10 @@ impl World {
                 self.machines[member].next_file = Some((file.clone(), reconfig));
                 self.machines[member].is_kept_down = false;
                 let at = self.draw_between(Duration::ZERO, pause);
-                self.schedule(at, Event::FaultStep(DeferredFaultStep::Restart(member)));
+                let reloads = !reconfig && self.rng.one_in(2);
+                let step =
+                    if reloads { DeferredFaultStep::Reload } else { DeferredFaultStep::Restart };
+                self.schedule(at, Event::FaultStep(step(member)));
                 self.schedule(at, Event::Start { member });
             }
         }

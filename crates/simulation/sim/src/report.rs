@@ -93,6 +93,14 @@ pub enum RareCase {
     DivergenceDetected,
     /// The quorum of an entry was checked after the random operator had edited a file.
     QuorumAfterEdit,
+    /// A serving member has reloaded its server lines.
+    LinesReloaded,
+    /// `quorate ensemble change` has reached its goal.
+    MembersChanged,
+    /// All members were restored from a backup.
+    Restored,
+    /// An earlier state was rebuilt from snapshots and a journal.
+    PastStateRebuilt,
     /// A member refused a peer, or was refused, because there are two histories.
     TwoHistoriesReported,
     /// A provisional ensemble stopped when it met the voter with the older history.

@@ -318,6 +318,7 @@ impl SandboxLayout {
             preferred_leader: None,
             has_random_operator: false,
             has_default_bootstrap: true,
+            has_restores: false,
         };
         Options {
             fault_every: Duration::MAX,

@@ -185,7 +185,7 @@ impl World {
     }
 
     /// Runs one step of the member, checks it, and performs its outputs.
-    fn run_member_step(
+    pub(crate) fn run_member_step(
         &mut self,
         member: usize,
         step: impl FnOnce(&mut LiveServerState, Time, &mut Vec<Output>),
@@ -330,7 +330,11 @@ impl World {
     /// not yet recorded that.
     pub(crate) fn snapshot_last_key(&self, at: Zxid) -> i64 {
         if self.options.orders_requests() {
-            return if at == Zxid::ZERO { 0 } else { self.logged_history.entry_key(PERIOD, at) };
+            return if at.0 <= self.logged_history.zxid_of(0) {
+                0
+            } else {
+                self.logged_history.entry_key(PERIOD, at)
+            };
         }
         let decided = self.logged_history.decided_key_at(at.0);
         let logged = self

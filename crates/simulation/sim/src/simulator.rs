@@ -55,8 +55,9 @@ impl SimulatorSelection {
             SimulationKind::Members => visit_server_simulator(user, &|seed| {
                 limited(ensemble_options_for(engine, seed), seed)
             }),
-            SimulationKind::Recipes => visit_server_simulator(user, &|seed| {
-                recipe_options(seed, engine, self.recipe.as_deref())
+            SimulationKind::Recipes => visit_server_simulator(user, &|seed| match self.operator {
+                true => recipe_options(seed, engine, Some("locks")).with_restores(),
+                false => recipe_options(seed, engine, self.recipe.as_deref()),
             }),
             SimulationKind::Engines => user
                 .visit(&engines::simulate_fn_for(engine), &|_, failed| format!("{failed} failed")),

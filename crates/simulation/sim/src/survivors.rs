@@ -50,6 +50,16 @@ impl World {
 
     /// What `quorate recover --check` reads; `None` if the member has no complete data.
     fn read_survivor_state(&self, machine: &SimMachine) -> Option<SurvivorData> {
+        let (migration, engine) = self.offline_tool(machine)?;
+        let survivor = migration.survivor(&machine.disk.inner().fork(), engine).ok();
+        survivor.filter(|survivor| !survivor.is_incomplete())
+    }
+
+    /// What `quorate recover` and `quorate restore` take from a member's configuration.
+    pub(crate) fn offline_tool(
+        &self,
+        machine: &SimMachine,
+    ) -> Option<(EngineMigration, EngineKind)> {
         let ensemble = self.options.ensemble.as_ref()?;
         let migration = EngineMigration {
             dirs: all_dirs(),
@@ -62,9 +72,7 @@ impl World {
             snapshot: self.snapshot_options(),
             journal: self.options.journal_options(),
         };
-        let survivor =
-            migration.survivor(&machine.disk.inner().fork(), ensemble.engine.kind()?).ok();
-        survivor.filter(|survivor| !survivor.is_incomplete())
+        Some((migration, ensemble.engine.kind()?))
     }
 }
 
@@ -72,7 +80,8 @@ impl Options {
     /// The directories of a member's data. They are those of a real server only if the operator
     /// reads them.
     pub(crate) fn dirs(&self) -> DataDirs {
-        let ensemble = self.ensemble.as_ref().filter(|ensemble| ensemble.has_random_operator);
+        let ensemble =
+            self.ensemble.as_ref().filter(|it| it.has_random_operator || it.has_restores);
         let engine = ensemble.and_then(|ensemble| ensemble.engine.kind());
         engine.map_or(all_dirs().member, |engine| all_dirs().of(engine))
     }

@@ -13,6 +13,12 @@ fn keeps_one_history(engine: EngineKind) {
     let count = |fault| coverage.faults.get(&fault).copied().unwrap_or(0);
     assert!(count(Fault::WrongFiles) > 100 && count(Fault::MissingVolumes) > 5, "{coverage}");
     assert!(coverage.ranked_survivors > 50, "{coverage}");
+    assert!(coverage.count(RareCase::LinesReloaded) > 20, "{coverage}");
+    assert!(coverage.count(RareCase::MembersChanged) > 5, "{coverage}");
+    assert!(
+        coverage.count(RareCase::PastStateRebuilt) > 50 || engine == EngineKind::Zab,
+        "{coverage}"
+    );
     assert!(coverage.checked.commits > 5_000, "{coverage}");
     assert!(coverage.count(RareCase::QuorumAfterEdit) > 500, "{coverage}");
 }

@@ -101,3 +101,14 @@ fn increments_count_once() {
 fn a_value_is_decided_once() {
     assert!(seeds(40, EngineKind::Zab, "decisions").marks["second"] > 2000);
 }
+
+#[test]
+#[ignore = "long"]
+fn lock_holders_outlive_a_restore() {
+    for engine in EngineKind::ALL {
+        let coverage =
+            campaign(0..20, 20, |seed| recipe_options(seed, engine, Some("locks")).with_restores());
+        assert!(coverage.count(sim::RareCase::Restored) >= 15, "{engine}: {coverage}");
+        assert_marks(&coverage, &[("held", 100)]);
+    }
+}

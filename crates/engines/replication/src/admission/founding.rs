@@ -212,7 +212,8 @@ impl AdmissionState {
         };
         RefusalReason::OtherEnsemble.with_text(format!(
             "member {} belongs to {}, and its peer to another one, {}: correct the server lines; \
-             or decide whose data to keep, and move the other's data directories aside",
+             or decide whose data to keep, and move the other's data directories aside, even if \
+             it has only waited to join",
             self.me.0,
             name(&self.identity),
             name(&peer.identity)

@@ -30,6 +30,15 @@ impl PeerLinks {
         self.addresses = addresses;
     }
 
+    /// Takes the addresses of a file that the running member has reread. They apply from the next
+    /// dial on.
+    pub fn reload_addresses(&mut self, file: &Configuration) {
+        self.unconfirmed.retain(|node| !file.is_member(*node));
+        self.addresses
+            .extend(file.members().filter_map(|it| Some((it, file.addresses(it)?.clone()))));
+        self.dial_at = Some(Time::ZERO);
+    }
+
     /// Determines at the first dial which members are unlisted. Later members come from a live
     /// ensemble, and not from the files.
     pub(super) fn find_unlisted_members(&mut self, members: &Configuration) {

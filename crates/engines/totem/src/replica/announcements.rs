@@ -59,6 +59,8 @@ impl Replica {
         // must match the origin settings.
         let mut settings = [&self.config.alike[..], origin].concat();
         settings.extend(self.udp_offer());
+        let peer = self.links.node(link);
+        settings.extend(peer.into_iter().flat_map(|peer| self.udp.probes.complaints(peer)));
         settings.push(format!("{EVIDENCE_KEY}={}", source.name()));
         settings.extend(origin.iter().map(|line| format!("{ORIGIN_KEY}={line}")));
         settings.extend(file.iter().map(|line| format!("{FILE}={line}")));

@@ -144,7 +144,7 @@ impl Replica {
     /// Returns a warning for the operator if, since the last call, this member has withdrawn from
     /// the ring because it is slow.
     pub fn take_warning(&mut self) -> Option<String> {
-        self.stall_monitor.warning.take()
+        self.stall_monitor.warning.take().or_else(|| self.udp.probes.warning.take())
     }
 
     /// Whether this member stays out of the ring, and its last fsync was slow.

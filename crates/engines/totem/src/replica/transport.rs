@@ -14,6 +14,7 @@
 
 use super::config::Transport;
 use super::message::LinkMessage;
+use super::udp_probes::{UdpPath, UdpProbes};
 use super::{Replica, TimerKind};
 use crate::contract;
 use base::{Lsn, Machine, NodeId, Time};
@@ -35,6 +36,7 @@ pub(super) struct UdpLinks {
     offers: BTreeMap<NodeId, Time>,
     /// The number of outlets (outgoing links) dialled so far.
     dialled: u64,
+    pub(super) probes: UdpProbes,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,6 +65,7 @@ impl UdpLinks {
     /// Forgets a member that has disconnected or changed its offer.
     pub(super) fn remove_member(&mut self, node: NodeId, out: &mut Vec<Output>) {
         self.offers.remove(&node);
+        self.probes.remove_member(node);
         self.close_link_to(node, out);
     }
 
@@ -98,6 +101,11 @@ impl UdpLinks {
 }
 
 impl Replica {
+    /// The paths on which this member's datagrams do not reach a connected peer.
+    pub fn broken_udp_paths(&self) -> impl Iterator<Item = (NodeId, UdpPath)> {
+        self.udp.probes.broken.iter().copied()
+    }
+
     /// Opens the ports that are not open yet.
     pub(super) fn listen(&self, out: &mut Vec<Output>) {
         let listen =
@@ -133,6 +141,14 @@ impl Replica {
 
     pub(super) fn repeat_udp_offer(&mut self, now: Time, out: &mut Vec<Output>) {
         self.timers.set(TimerKind::Offer, now + self.config.timing.merge);
+        for (destination, outgoing) in self.udp.outgoing_links.iter().filter(|(_, it)| it.is_up) {
+            let path = match destination {
+                UdpDestination::Group => UdpPath::Multicast,
+                UdpDestination::Member(_) => UdpPath::Unicast,
+            };
+            let frame = path.probe(self.config.me);
+            out.push(Output::Send { link: outgoing.link, frame, after: Lsn::ZERO });
+        }
         for node in self.connected_members() {
             if let Some(link) = self.links.any_link_to(node) {
                 self.send_announcement(link, out);
@@ -158,7 +174,10 @@ impl Replica {
             // offer, or the peer would drop this member's next datagrams.
             self.send_announcement(link, out);
         }
+        let times = (now, self.config.timing.merge * OFFERS_MISSED_MAX);
+        self.udp.probes.handle_offer((from, UdpPath::Unicast), settings, times);
         if let Transport::Group(address) = &self.config.transport {
+            self.udp.probes.handle_offer((from, UdpPath::Multicast), settings, times);
             self.udp.dial(UdpDestination::Group, &[address.clone()].into(), out);
         }
         if let Some(addresses) = self.links.addresses_of(from, &self.ring_candidates) {
@@ -170,6 +189,9 @@ impl Replica {
     pub(super) fn udp_received(&mut self, bytes: &Bytes, now: Time) {
         let Some((from, datagram)) = bytes.split_first_chunk() else { return };
         let from = NodeId(u64::from_le_bytes(*from));
+        if self.udp.probes.receive(from.0, datagram, now) {
+            return;
+        }
         let lasts = self.config.timing.merge * OFFERS_MISSED_MAX;
         if self.udp.offers.get(&from).is_some_and(|at| now.since(*at) <= lasts) {
             let input = contract::Input::Received { from, datagram: bytes.slice_ref(datagram) };
@@ -183,7 +205,10 @@ impl Replica {
         if let Some(link) =
             self.udp.outgoing_link(UdpDestination::Group).filter(|_| datagram.len() <= UDP_MAX)
         {
-            members.retain(|node| !self.udp.offers.contains_key(node));
+            members.retain(|node| {
+                !self.udp.offers.contains_key(node)
+                    || self.udp.probes.broken.contains(&(*node, UdpPath::Multicast))
+            });
             out.push(Output::Send { link, frame: self.with_sender_id(datagram), after: Lsn::ZERO });
         }
         self.send_datagram_to_each(members, datagram, out);

@@ -113,11 +113,18 @@ impl ElectionLinks {
     }
 
     /// Opens the port if this member was not listed at startup and a configuration now lists it.
-    pub(crate) fn listen_if_listed(&mut self, state: &CommonMemberState, out: &mut Vec<Output>) {
+    /// Returns whether the configuration is new.
+    pub(crate) fn listen_if_listed(
+        &mut self,
+        state: &CommonMemberState,
+        out: &mut Vec<Output>,
+    ) -> bool {
         let version = state.ensemble.committed.version();
-        if std::mem::replace(&mut self.config_version, version) != version && !self.listens {
+        let is_new = std::mem::replace(&mut self.config_version, version) != version;
+        if is_new && !self.listens {
             self.listen(state, out);
         }
+        is_new
     }
 
     fn refresh_own_addresses(&mut self, state: &CommonMemberState) {

@@ -60,6 +60,10 @@ macro_rules! delegate {
             Self::members_in_force(self)
         }
 
+        fn reload_addresses(&mut self, file: &replication::Configuration) {
+            Self::reload_addresses(self, file);
+        }
+
         fn joiners(&self) -> Vec<base::NodeId> {
             Self::joining_servers(self)
         }

@@ -259,6 +259,13 @@ impl<E: JournalEngine> MemberEngine for JournalEngineAdapter<E> {
         self.engine.set_profile(ConfigFileSummary { settings, members: listed }, out);
     }
 
+    fn reload_server_lines(&mut self, _: Time, lines: &Membership, _: &mut Vec<Output>) -> bool {
+        let Ok(file) = to_engine_configuration(lines) else { return false };
+        self.engine.reload_addresses(&file);
+        self.committed = effective_membership(Some(self.committed.clone()), lines, true);
+        true
+    }
+
     fn set_bootstrap(
         &mut self,
         now: Time,

@@ -85,6 +85,9 @@ pub(super) trait JournalEngine:
         self.committed_zxid() == delivered
     }
 
+    /// Takes the addresses of a configuration file that was reread.
+    fn reload_addresses(&mut self, file: &Configuration);
+
     /// The connected servers that wait to be added.
     fn joiners(&self) -> Vec<NodeId>;
 

@@ -79,6 +79,16 @@ impl MemberEngine for Zab {
         self.set_settings(settings, out);
     }
 
+    fn reload_server_lines(
+        &mut self,
+        now: Time,
+        lines: &Membership,
+        out: &mut Vec<Output>,
+    ) -> bool {
+        Zab::reload_server_lines(self, lines.clone(), now, out);
+        true
+    }
+
     fn set_bootstrap(
         &mut self,
         now: Time,

@@ -75,7 +75,7 @@ impl<D: Disk> SlotJournalStore<D> {
             Output::Base { lsn, base } => {
                 let (at, state) = (index_to_zxid(base.index), base.encode());
                 self.append(&Record::Checkpoint { at, state: &state })?;
-                self.compact()?;
+                self.compact(&base)?;
                 lsn
             }
             Output::Announced { lsn, base } => {
@@ -113,7 +113,7 @@ impl<D: Disk> SlotJournalStore<D> {
                 let base = announced.expect("a state is announced before it comes");
                 let holds = contains_base(&mut self.journal, &base)?;
                 set_log_base(&mut self.journal, &mut self.lsn, &base, holds)?;
-                self.compact()?;
+                self.compact(&base)?;
                 return Ok(OutputDisposition::Done);
             }
             Output::Append { .. } | Output::Truncate { .. } => {
@@ -149,10 +149,11 @@ impl<D: Disk> SlotJournalStore<D> {
         kept
     }
 
-    /// Releases the segments that the last checkpoint covers. Another thread removes them.
-    fn compact(&mut self) -> Result<(), Error> {
+    /// Releases the segments that the last checkpoint covers. Another thread archives them.
+    fn compact(&mut self, base: &LogBase) -> Result<(), Error> {
         if self.pending_removal.is_none() {
-            self.pending_removal = self.journal.compact(Zxid(i64::MAX))?;
+            self.pending_removal =
+                self.journal.compact(Zxid(i64::MAX))?.map(|job| job.archiving(base.at));
         }
         Ok(())
     }

@@ -194,7 +194,7 @@ impl<S: SharedTreeAccess> Member<S> {
 
     /// The configuration that the tree should show; `None` if the entry with that configuration has
     /// not been delivered yet.
-    fn configuration_for_tree(&self) -> Option<QueuedEngineOutput> {
+    pub(super) fn configuration_for_tree(&self) -> Option<QueuedEngineOutput> {
         let configuration = self.engine.configuration()?;
         let (version, text) = (Zxid(configuration.version()), configuration.to_string());
         let zxid_of = |gated: &QueuedEngineOutput| {

@@ -36,6 +36,11 @@ impl<S: SharedTreeAccess> Member<S> {
         Some(self.engine.replica()?.status().members)
     }
 
+    /// With Totem over UDP, the paths on which this member's datagrams do not reach a peer.
+    pub fn broken_udp_paths(&self) -> Vec<(NodeId, totem::replica::UdpPath)> {
+        self.engine.replica().map(|it| it.broken_udp_paths().collect()).unwrap_or_default()
+    }
+
     /// With Totem, the last configuration in the log, which may not be committed yet.
     pub fn ring_configuration(&self) -> Option<replication::Configuration> {
         Some(self.engine.replica()?.status().configuration)

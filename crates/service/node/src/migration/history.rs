@@ -3,18 +3,23 @@
 
 use super::MigrateError;
 use super::frozen::WriteIgnoringDisk;
+use super::past_log::{LATEST, PastLog};
+use crate::recovery::{TreeRestorer, close_orphan_sessions, open_recovery};
 use crate::write_path::{self, WritePath};
 use crate::{
-    RecoveredSlotMember, SnapshotOptions, client_visible_membership, offline_engine_log,
+    RecentEntryLimits, RecoverError, RecoveredSlotMember, SnapshotOptions, offline_engine_log,
     recover_slots,
 };
-use base::{WallTime, Zxid};
-use broadcast::{EngineKind, ItemBytes};
+use base::{NodeId, WallTime, Zxid};
+use broadcast::{EngineKind, ItemBytes, RecoveredJournal};
 use std::sync::Arc;
 use storage::journal::{JournalOwner, Options, read_journal};
 use storage::{Compression, DataDirs, Disk, RecoveryOptions, list_snapshots};
 use tree::Tree;
 use wire::quorum::Membership;
+
+/// A zxid, and the time of its entry if the log has that entry.
+type TimedZxid = (Zxid, Option<WallTime>);
 
 /// The data of an engine that keeps a journal.
 #[derive(Debug)]
@@ -37,7 +42,13 @@ impl<D: Disk> PointInTimeReader<'_, D> {
     /// # Errors
     /// If the data is damaged or incomplete.
     pub fn latest_state(&self) -> Result<Tree, MigrateError> {
-        let (tree, items) = self.after_snapshot(Zxid(i64::MAX))?;
+        let (tree, items) = read_snapshot_and_entries(
+            &WriteIgnoringDisk::new(self.disk),
+            &self.dirs,
+            self.engine,
+            self.tree,
+            self.recovery,
+        )?;
         self.replay_entries(tree, items)
     }
 
@@ -46,21 +57,7 @@ impl<D: Disk> PointInTimeReader<'_, D> {
     /// # Errors
     /// As for [`PointInTimeReader::latest_state`].
     pub fn state_after_zxid(&self, zxid: Zxid) -> Result<Option<Tree>, MigrateError> {
-        let mut snapshots = self.snapshots()?.into_iter().filter(|snapshot| *snapshot <= zxid);
-        let Some(newest) = snapshots.next() else { return Ok(None) };
-        let tree = self.replay_from(newest, zxid)?;
-        if !tree.as_ref().is_some_and(Tree::is_fuzzy) {
-            return Ok(tree);
-        }
-        // That snapshot was still being written at `zxid`. The journal may no longer reach back to
-        // the previous one; the caller then sees that the tree is fuzzy.
-        Ok(snapshots.next().and_then(|previous| self.replay_from(previous, zxid).ok()?).or(tree))
-    }
-
-    fn replay_from(&self, snapshot: Zxid, zxid: Zxid) -> Result<Option<Tree>, MigrateError> {
-        let (tree, mut items) = self.after_snapshot(snapshot)?;
-        items.retain(|(at, _)| *at <= zxid);
-        Ok(Some(self.replay_entries(tree, items)?).filter(|tree| tree.last_zxid() == zxid))
+        self.state_in(&self.scan()?, zxid)
     }
 
     /// The state before the first entry that is later than this time; `None` if the journal begins
@@ -69,22 +66,49 @@ impl<D: Disk> PointInTimeReader<'_, D> {
     /// # Errors
     /// As for [`PointInTimeReader::latest_state`].
     pub fn state_at_time(&self, time: WallTime) -> Result<Option<Tree>, MigrateError> {
-        // Snapshots have no timestamp, so use the timestamp of the log entry that follows a
-        // snapshot. Choose the newest snapshot for which that timestamp is not later than `time`.
-        for snapshot in self.snapshots()? {
-            let (tree, mut items) = self.after_snapshot(snapshot)?;
-            let is_later =
-                |(_, item): &(Zxid, ItemBytes)| self.write_path().entry_time(item) > Some(time.0);
-            items.truncate(items.iter().position(is_later).unwrap_or(items.len()));
-            if !items.is_empty() {
-                let zxid = match self.replay_entries(tree, items)? {
-                    tree if tree.is_fuzzy() => tree.last_zxid(),
-                    tree => return Ok(Some(tree)),
-                };
-                return self.state_after_zxid(zxid);
-            }
+        // Snapshots have no timestamp, so search the entries between them.
+        let past = self.scan()?;
+        let intervals = self.intervals(&past)?;
+        let (mut candidates, mut found) = (&intervals[..], None);
+        while let (earlier, [interval, later @ ..]) = candidates.split_at(candidates.len() / 2) {
+            let items = self.items(&past, *interval)?;
+            let is_before =
+                |(_, item): &&(Zxid, ItemBytes)| self.write_path().entry_time(item) <= Some(time.0);
+            let last = items.iter().take_while(is_before).last().map(|(at, _)| *at);
+            found = last.or(found);
+            candidates = if last.is_some() { later } else { earlier };
         }
-        Ok(None)
+        // The time may be in the gap that a state transfer has left.
+        let ranges = past.ranges(&self.snapshots()?);
+        let found = found.filter(|at| ranges.iter().all(|range| range.end() != at));
+        found.map_or(Ok(None), |zxid| self.state_in(&past, zxid))
+    }
+
+    /// The ranges of zxids whose states the files can reproduce, oldest first.
+    ///
+    /// # Errors
+    /// As for [`PointInTimeReader::latest_state`].
+    pub fn covered_ranges(&self) -> Result<Vec<[TimedZxid; 2]>, MigrateError> {
+        let (past, mut covered) = (self.scan()?, Vec::new());
+        let intervals = self.intervals(&past)?;
+        let point = |(at, item): &(Zxid, ItemBytes)| {
+            (*at, self.write_path().entry_time(item).map(WallTime))
+        };
+        for range in past.ranges(&self.snapshots()?) {
+            let inside = || intervals.iter().filter(|(from, _)| range.contains(from));
+            let (Some(first), Some(last)) = (inside().next(), inside().next_back()) else {
+                continue;
+            };
+            covered.push([
+                self.items(&past, *first)?.first().map_or((first.0, None), point),
+                self.items(&past, *last)?.last().map_or((last.0, None), point),
+            ]);
+        }
+        Ok(covered)
+    }
+
+    fn scan(&self) -> Result<PastLog, MigrateError> {
+        PastLog::scan(&WriteIgnoringDisk::new(self.disk), &self.dirs.logs())
     }
 
     /// The zxids of the snapshots, newest first.
@@ -93,10 +117,64 @@ impl<D: Disk> PointInTimeReader<'_, D> {
         Ok(snapshots.into_iter().map(|snapshot| snapshot.zxid).collect())
     }
 
-    /// The newest snapshot that is not after `zxid`, and the entries that follow it.
-    fn after_snapshot(&self, zxid: Zxid) -> Result<(Tree, Vec<(Zxid, ItemBytes)>), MigrateError> {
+    /// Each snapshot with the next one, if the log connects them. Oldest first.
+    fn intervals(&self, past: &PastLog) -> Result<Vec<(Zxid, Zxid)>, MigrateError> {
+        let snapshots = self.snapshots()?;
+        let ranges = past.ranges(&snapshots);
+        let starts = snapshots.into_iter().rev();
+        let all = starts.clone().zip(starts.skip(1).chain([LATEST]));
+        Ok(all
+            .filter(|(from, to)| ranges.iter().any(|it| it.contains(from) && it.contains(to)))
+            .collect())
+    }
+
+    fn state_in(&self, past: &PastLog, zxid: Zxid) -> Result<Option<Tree>, MigrateError> {
+        let snapshots = self.snapshots()?;
+        let Some(range) = past.ranges(&snapshots).into_iter().find(|it| it.contains(&zxid)) else {
+            return Ok(None);
+        };
+        // The newest snapshot may still have been in progress at `zxid`. If there is no earlier one,
+        // the caller sees that the tree is fuzzy.
+        let mut found = None;
+        for snapshot in snapshots.into_iter().filter(|at| *at <= zxid && range.contains(at)).take(2)
+        {
+            drop(found.take());
+            let Some(tree) =
+                self.load_snapshot(snapshot)?.filter(|it| range.contains(&it.last_zxid()))
+            else {
+                break;
+            };
+            let items = self.items(past, (tree.last_zxid(), zxid))?;
+            if !found.insert(self.replay_entries(tree, items)?).is_fuzzy() {
+                break;
+            }
+        }
+        Ok(found.filter(|tree| tree.last_zxid() == zxid))
+    }
+
+    /// The newest intact snapshot that is not after `zxid`.
+    fn load_snapshot(&self, zxid: Zxid) -> Result<Option<Tree>, RecoverError> {
         let disk = WriteIgnoringDisk::new(self.disk).hide_snapshots_after(&self.dirs, zxid)?;
-        read_snapshot_and_entries(&disk, &self.dirs, self.engine, self.tree, self.recovery)
+        let loaded = &mut || {};
+        let mut restorer = TreeRestorer::new(self.tree, RecentEntryLimits::NONE, loaded);
+        open_recovery(&disk, &self.dirs, self.recovery)?.restore(&mut restorer)?;
+        if self.write_path().has_primary() {
+            restorer.tree.iter_mut().for_each(close_orphan_sessions);
+        }
+        Ok(restorer.tree)
+    }
+
+    /// The entries after the first zxid, up to the second.
+    fn items(
+        &self,
+        past: &PastLog,
+        interval: (Zxid, Zxid),
+    ) -> Result<Vec<(Zxid, ItemBytes)>, MigrateError> {
+        let log = past.read(&WriteIgnoringDisk::new(self.disk), &self.dirs.logs(), interval)?;
+        let mut items =
+            entries_of(self.engine, past.member.expect("the journal has a base"), &log)?;
+        items.retain(|(at, _)| *at <= interval.1);
+        Ok(items)
     }
 
     fn write_path(&self) -> &'static dyn WritePath {
@@ -131,7 +209,6 @@ fn read_snapshot_and_entries(
     tree: tree::Config,
     recovery: RecoveryOptions,
 ) -> Result<(Tree, Vec<(Zxid, ItemBytes)>), MigrateError> {
-    let rules = offline_engine_log(engine).expect("callers name an engine with a journal");
     let incomplete = || MigrateError::Incomplete(dirs.logs());
     let owner = read_journal(disk, &dirs.logs(), None, |_| {})?.identity;
     let owner @ JournalOwner { member, .. } = owner.ok_or_else(incomplete)?;
@@ -142,10 +219,16 @@ fn read_snapshot_and_entries(
     if log.is_lost {
         return Err(incomplete());
     }
+    Ok((tree, entries_of(engine, member, &log)?))
+}
+
+fn entries_of(
+    engine: EngineKind,
+    member: NodeId,
+    log: &RecoveredJournal,
+) -> Result<Vec<(Zxid, ItemBytes)>, RecoverError> {
+    let rules = offline_engine_log(engine).expect("callers name an engine with a journal");
     // Any membership will do here, because it matters only for elections.
-    let alone = format!("server.{}=localhost:1:2", member.0);
-    let members =
-        client_visible_membership(&tree).or_else(|| Membership::of_text(alone.as_bytes(), true));
-    let items = rules.items(member, &members.ok_or_else(incomplete)?, &log)?;
-    Ok((tree, items))
+    let alone = format!("server.{}=localhost:1:2", member.0 & i64::MAX.cast_unsigned());
+    rules.items(member, &Membership::of_text(alone.as_bytes(), true).expect("a valid line"), log)
 }

@@ -70,6 +70,12 @@ impl SurvivorData {
         self.source.tree.may_be_fuzzy()
     }
 
+    /// The roots of distributed transactions, whose latest commit records may be lost.
+    #[must_use]
+    pub fn transaction_roots(&self) -> Vec<String> {
+        self.source.tree.transaction_roots()
+    }
+
     /// Whether an earlier call was interrupted, and has changed the data already.
     #[must_use]
     pub fn is_interrupted(&self) -> bool {
@@ -147,13 +153,7 @@ impl EngineMigration {
         let is_zab = offline_engine_log(engine).is_none();
         if is_zab {
             storage::mark_lost(disk, dirs, false)?;
-            // The number must be positive, because a positive number marks the identity as
-            // confirmed.
-            let identity = (random >> 2 | 1).cast_signed();
-            storage::write_number(disk, &dirs.snapshots().join(zab::ENSEMBLE_ID), identity)?;
-            let epoch = source.summary.zxid.epoch().into();
-            let state = zab::StoredEnsembleState::recovered_in_epoch(epoch).to_string();
-            storage::write_text(disk, &dirs.snapshots().join(zab::ENSEMBLE_STATE), Some(&state))?;
+            write_zab_identity(disk, dirs, random, source.summary.zxid.epoch())?;
         }
         self.write_target_data(
             disk,
@@ -191,14 +191,39 @@ fn advance_zxid(
     let at = Zxid(i64::from(number) << 32 | 1);
     let version = if is_dynamic { at.0 } else { 0 };
     let text = source.membership.clone().with_version(version).to_string();
-    // Snapshots are named after the last transaction, so apply a no-op transaction.
-    let txn = Txn::Error(ErrorCode::SystemError.number());
-    let header =
-        TxnHeader { client_id: 0, cxid: 0, zxid: at.0, time: wall.0, op: txn.op().number() };
-    source.tree.replay(&TxnRecord { header, txn, digest: None });
+    begin_epoch(&mut source.tree, at, wall);
+    source.summary.digest = source.tree.digest();
     source.tree.init_config(text.as_bytes(), Zxid(version), wall);
     (source.summary.zxid, source.summary.end) = (at, LastLogPosition::Epoch(number.into()));
     Ok(())
+}
+
+/// Ends all sessions, because a lost write may have handed a session's lock to another one.
+pub(super) fn begin_epoch(tree: &mut tree::Tree, at: Zxid, wall: WallTime) {
+    // A negative owner may be a TTL of ZooKeeper 3.5.3, which only the server can tell.
+    let orphans = tree.orphan_sessions().filter(|session| session.0 > 0);
+    for session in Vec::from_iter(tree.sessions().map(|(session, _)| session).chain(orphans)) {
+        tree.kill_session(session, at, &mut |_| {});
+    }
+    // Snapshots are named after the last transaction, so apply one that changes nothing.
+    let txn = Txn::Error(ErrorCode::SystemError.number());
+    let header =
+        TxnHeader { client_id: 0, cxid: 0, zxid: at.0, time: wall.0, op: txn.op().number() };
+    tree.replay(&TxnRecord { header, txn, digest: None });
+}
+
+/// Stores a confirmed identity, and the epoch before which all data is of another ensemble.
+pub(super) fn write_zab_identity<D: Disk>(
+    disk: &D,
+    dirs: &DataDirs,
+    random: u64,
+    epoch: u32,
+) -> Result<(), Error> {
+    // A positive number marks the identity as confirmed.
+    let identity = (random >> 2 | 1).cast_signed();
+    storage::write_number(disk, &dirs.snapshots().join(zab::ENSEMBLE_ID), identity)?;
+    let state = zab::StoredEnsembleState::recovered_in_epoch(epoch.into()).to_string();
+    storage::write_text(disk, &dirs.snapshots().join(zab::ENSEMBLE_STATE), Some(&state))
 }
 
 /// The name of the directory for the copy, in `dataDir`.

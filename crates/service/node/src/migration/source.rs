@@ -51,6 +51,25 @@ pub enum LastLogPosition {
     },
 }
 
+impl DataSummary {
+    pub(super) fn of(
+        engine: EngineKind,
+        end: LastLogPosition,
+        tree: &Tree,
+        membership: &Membership,
+    ) -> DataSummary {
+        DataSummary {
+            engine,
+            end,
+            zxid: tree.last_zxid(),
+            digest: tree.digest(),
+            nodes: tree.node_count(),
+            sessions: tree.sessions().count(),
+            voters: membership.voters().collect(),
+        }
+    }
+}
+
 impl fmt::Display for DataSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "engine={}", self.engine)?;
@@ -141,15 +160,7 @@ impl EngineMigration {
         if membership.has_groups() && strictness == ReadStrictness::Strict {
             return Err(MigrateError::Groups);
         }
-        let summary = DataSummary {
-            engine,
-            end,
-            zxid: tree.last_zxid(),
-            digest: tree.digest(),
-            nodes: tree.node_count(),
-            sessions: tree.sessions().count(),
-            voters: membership.voters().collect(),
-        };
+        let summary = DataSummary::of(engine, end, &tree, &membership);
         Ok(MigrationSourceData { tree, membership, summary, is_lost, term })
     }
 

@@ -2,6 +2,7 @@
 
 mod history;
 mod rescue;
+mod restore;
 
 use super::{
     EngineDirs, EngineKind, EngineMigration, LastLogPosition, MigrateError, MigrationReport,

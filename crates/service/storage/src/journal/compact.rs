@@ -23,16 +23,31 @@ pub struct SegmentRemovalJob<D> {
     from: u64,
     /// The first segment that stays.
     to: u64,
+    /// See [`SegmentRemovalJob::archiving`].
+    archived_as: Option<Zxid>,
 }
 
 impl<D: Disk> SegmentRemovalJob<D> {
+    /// Keeps the segments as archived files, which [`purge`](crate::purge()) removes once the oldest
+    /// snapshot is at `covered` or later.
+    pub fn archiving(self, covered: Zxid) -> SegmentRemovalJob<D> {
+        SegmentRemovalJob { archived_as: Some(covered), ..self }
+    }
+
     /// Removes the segments and returns how many were removed.
     ///
     /// # Errors
     /// [`Error::Io`]. Pass the result to [`Journal::end_removal`] even on error.
     pub fn perform(self) -> Result<u64, Error> {
         for number in self.from..self.to {
-            self.remove(&self.dir.join(segment_name(number)))?;
+            let path = self.dir.join(segment_name(number));
+            if let Some(covered) = self.archived_as {
+                let archived = self.dir.join(super::archive::archived_name(number, covered));
+                self.disk.rename(&path, &archived).at(&path)?;
+                self.disk.sync_dir(&self.dir).at(&archived)?;
+            } else {
+                self.remove(&path)?;
+            }
         }
         Ok(self.to - self.from)
     }
@@ -81,7 +96,13 @@ impl<D: Disk> Journal<D> {
         self.state.index.forget_before(to);
         self.oldest = to;
         self.is_removing = true;
-        Ok(Some(SegmentRemovalJob { disk: self.disk.clone(), dir: self.dir.clone(), from, to }))
+        Ok(Some(SegmentRemovalJob {
+            disk: self.disk.clone(),
+            dir: self.dir.clone(),
+            from,
+            to,
+            archived_as: None,
+        }))
     }
 
     /// Records the result of [`SegmentRemovalJob::perform`], which ends the removal.

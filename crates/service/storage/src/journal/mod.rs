@@ -24,6 +24,7 @@
 //!
 //! The journal keeps only one batch, one read window of a file, and a sparse index in memory.
 
+mod archive;
 mod batch;
 mod compact;
 mod deprecated;
@@ -42,6 +43,7 @@ mod tests;
 mod window;
 mod writer;
 
+pub use archive::{archived_up_to, read_with_archive};
 pub use compact::SegmentRemovalJob;
 pub use deprecated::*;
 pub use entries::EntryReader;

@@ -97,9 +97,18 @@ pub fn read_journal<D: Disk>(
     disk: &D,
     dir: &Path,
     owner: Option<JournalOwner>,
+    visit: impl FnMut(PositionedRecord<'_>),
+) -> Result<ScannedJournal, Error> {
+    read_segments(disk, dir, list_segments(disk, dir)?, owner, visit)
+}
+
+pub(super) fn read_segments<D: Disk>(
+    disk: &D,
+    dir: &Path,
+    segments: Vec<SegmentFile>,
+    owner: Option<JournalOwner>,
     mut visit: impl FnMut(PositionedRecord<'_>),
 ) -> Result<ScannedJournal, Error> {
-    let segments = list_segments(disk, dir)?;
     let headers = read_headers(disk, &segments, owner)?;
     let first = headers.first().map_or(Zxid(1), |header| header.next);
     let mut state = JournalState::new(first);

@@ -12,8 +12,8 @@ pub enum JournalRecoveryError {
     /// Corruption that a writer's crash cannot explain.
     #[error(
         "{}: {damage} at byte {offset}{}; recovery refuses to skip what may have been \
-         acknowledged: restore the directory from a backup, or remove this member from its \
-         ensemble and let it rejoin with an empty directory",
+         acknowledged: if the other members have a quorum, move all but myid out of dataDir and \
+         dataLogDir, and let this one synchronize",
         path.display(), after_entry_suffix(*after)
     )]
     Corrupt {

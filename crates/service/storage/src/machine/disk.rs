@@ -48,12 +48,12 @@ impl Disk for StdDisk {
     }
 
     fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
-        fs::create_dir_all(dir)
+        super::owner::create_dir_all(dir)
     }
 
     fn create(&self, path: &Path) -> io::Result<StdFile> {
         let options = OpenOptions::new().read(true).write(true).create(true).truncate(true).clone();
-        open_with_retry(|| options.open(path)).map(StdFile)
+        open_with_retry(|| super::owner::create_file(path, &options)).map(StdFile)
     }
 
     fn open(&self, path: &Path) -> io::Result<StdFile> {

@@ -64,7 +64,10 @@ impl DirLock {
     fn acquire(dir: &Path, may_create: bool) -> Result<DirLock, LockError> {
         ensure_dir(dir, may_create)?;
         let path = dir.join(LOCK_NAME);
-        let file = File::options().create(true).truncate(false).write(true).open(&path);
+        let file = super::owner::create_file(
+            &path,
+            File::options().create(true).truncate(false).write(true),
+        );
         let file = file.map_err(|error| unusable_dir_error(&path, error))?;
         match rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => Ok(DirLock { _file: file }),

@@ -8,7 +8,7 @@
 //! 4. Quotas are restored last, so that they cannot cause the earlier steps to be rejected.
 //!
 //! The data that servers maintain themselves is left unchanged: the ensemble's membership, and
-//! quota usage.
+//! quota usage. So are the outcomes of distributed transactions.
 
 use crate::quota::{LIMITS_NAME, QUOTA_ROOT, STATS_NAME};
 use crate::reconcile::removals::is_ancestor;
@@ -111,7 +111,7 @@ impl<'a> ReconcilePlanner<'a> {
             PlannerStage::Filling(traversal, blocked) => {
                 let more = wanted.walk_next(traversal, NODES_MAX, &mut |node| {
                     let path = &*node.path;
-                    if is_server_managed(path) || is_ancestor(blocked, path) {
+                    if is_skipped(wanted, live, path) || is_ancestor(blocked, path) {
                         return;
                     }
                     match steps_for_path(wanted, live, path) {
@@ -178,7 +178,8 @@ impl<'a> ReconcilePlanner<'a> {
         }
         let (wanted, left, nodes) = (self.wanted, &mut self.raises_left, &mut self.unrestorable);
         let more = wanted.walk_next(traversal, NODES_MAX, &mut |node| {
-            let Some(now) = live.find(&node.path).filter(|_| !is_server_managed(&node.path)) else {
+            let Some(now) = live.find(&node.path).filter(|_| !is_skipped(wanted, live, &node.path))
+            else {
                 return;
             };
             let by = node.stat.cversion.saturating_sub(live.stat_persisted(now).cversion);
@@ -199,10 +200,14 @@ impl<'a> ReconcilePlanner<'a> {
     }
 }
 
+fn is_skipped(wanted: &Tree, live: &Tree, path: &str) -> bool {
+    is_server_managed(path) || wanted.holds_transactions(path) || live.holds_transactions(path)
+}
+
 /// Decides whether an existing node is kept or deleted.
 fn decide_removal(wanted: &Tree, live: &Tree, path: &str) -> RemovalDecision {
     let Some(now) = live.find(path) else { return RemovalDecision::Keep };
-    if is_ephemeral(live, now) {
+    if is_ephemeral(live, now) || live.holds_transactions(path) {
         return RemovalDecision::Ephemeral;
     }
     if is_server_managed(path) && !is_quota_node(path) {

@@ -284,7 +284,7 @@ impl SimulatorSeeds {
 const UPGRADE_AGENTS: &str = ".ci/previous-releases && old=${QUORATE_CACHE:-$HOME/.cache/quorate}/releases && \
     interop/registry/agents-upgrade \"$QUORATE_BIN\" \"$old/7b95caa/quorate\" \"$old/19ecdff3/quorate\"";
 
-const SIMULATIONS: [SimulatorSeeds; 29] = [
+const SIMULATIONS: [SimulatorSeeds; 33] = [
     SimulatorSeeds { name: "standalone", command: "standalone --quiet", seeds: 400 },
     SimulatorSeeds { name: "members", command: "members", seeds: 1000 },
     SimulatorSeeds { name: "members-totem", command: "members --engine totem", seeds: 1000 },
@@ -319,6 +319,18 @@ const SIMULATIONS: [SimulatorSeeds; 29] = [
     SimulatorSeeds { name: "recipes-raft", command: "recipes --engine raft", seeds: 200 },
     SimulatorSeeds { name: "recipes-paxos", command: "recipes --engine paxos", seeds: 150 },
     SimulatorSeeds { name: "recipes-totem", command: "recipes --engine totem", seeds: 150 },
+    SimulatorSeeds { name: "restore", command: "recipes --operator", seeds: 80 },
+    SimulatorSeeds { name: "restore-raft", command: "recipes --operator --engine raft", seeds: 80 },
+    SimulatorSeeds {
+        name: "restore-paxos",
+        command: "recipes --operator --engine paxos",
+        seeds: 80,
+    },
+    SimulatorSeeds {
+        name: "restore-totem",
+        command: "recipes --operator --engine totem",
+        seeds: 80,
+    },
     SimulatorSeeds { name: "engines", command: "engines", seeds: 1000 },
     SimulatorSeeds { name: "engines-raft", command: "engines --engine raft", seeds: 600 },
     SimulatorSeeds { name: "engines-paxos", command: "engines --engine paxos", seeds: 400 },

@@ -12,13 +12,22 @@ fn rescue(disk: &SimulatedDisk, engine: EngineKind) -> Result<(), MigrateError> 
 
 /// The data that clients wrote. The configuration and the last zxid are omitted, because starting a
 /// new ensemble changes them.
-fn written(disk: &SimulatedDisk) -> Vec<String> {
-    let mut lines = contents(&tree_and_tail(disk));
+fn written(disk: &SimulatedDisk, first: base::Zxid) -> Vec<String> {
+    let mut tree = tree_and_tail(disk);
+    // The new ensemble has no sessions, and the old one's state is compared without them.
+    let is_new = tree.last_zxid().epoch() > LAST.epoch() + 100;
+    assert_eq!(tree.sessions().count(), usize::from(!is_new));
+    tree.kill_session(base::SessionId(super::SESSION), first, &mut |_| {});
+    let mut lines = contents(&tree);
     lines.retain(|line| !line.starts_with("0x") && !line.contains("/zookeeper/config"));
     lines
 }
 
 fn survives(make: fn(DirCrashMode) -> SimulatedDisk, engine: EngineKind) {
+    let sound = make(DirCrashMode::Ordered);
+    rescue(&sound, engine).unwrap();
+    let first = tree_and_tail(&sound).last_zxid();
+    let written = |disk: &SimulatedDisk| written(disk, first);
     let (expected, mut interrupted) = (written(&make(DirCrashMode::Ordered)), 0);
     for operation in
         [DiskOperation::Write, DiskOperation::Sync, DiskOperation::Name, DiskOperation::SyncDir]

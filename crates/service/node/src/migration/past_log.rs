@@ -1,0 +1,103 @@
+//! Reads a journal as it was at an earlier snapshot, with the help of its archived segments.
+//!
+//! Every checkpoint record is a base at which the log once began. The entries after it are on disk
+//! until they are purged, except those that a state transfer has skipped.
+
+use super::MigrateError;
+use base::{NodeId, Zxid};
+use broadcast::{ANNOUNCED, LogBase, LogSlot, RecoveredJournal};
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+use std::path::Path;
+use storage::Disk;
+use storage::journal::{PositionedRecord, Record, read_with_archive};
+
+/// The bases of a journal, and what an engine needs to read the entries after them.
+#[derive(Default)]
+pub(super) struct PastLog {
+    pub(super) member: Option<NodeId>,
+    /// Oldest first, in groups that state transfers separate.
+    bases: Vec<Vec<LogBase>>,
+    registers: BTreeMap<String, i64>,
+}
+
+impl PastLog {
+    pub(super) fn scan<D: Disk>(disk: &D, dir: &Path) -> Result<PastLog, MigrateError> {
+        let (mut log, mut announced, mut first) = (PastLog::default(), None, None);
+        read_with_archive(disk, dir, &mut |PositionedRecord { header, record, .. }| {
+            log.member = Some(header.identity.member);
+            let first = *first.get_or_insert(header.next);
+            if let Record::Register { name, value } = record {
+                log.registers.insert(name.to_owned(), value);
+            } else if let Record::Text { name: ANNOUNCED, text } = record {
+                announced = text.and_then(LogBase::from_text);
+            } else if let Record::Checkpoint { at, state } = record
+                && at.next() >= first
+                && let Some(base) = LogBase::decode(at.0.cast_unsigned(), state)
+            {
+                let is_received = announced.as_ref() == Some(&base);
+                match log.bases.last_mut() {
+                    Some(group) if group.last() == Some(&base) => {}
+                    Some(group) if !is_received => group.push(base),
+                    Some(_) | None => log.bases.push(vec![base]),
+                }
+            }
+        })?;
+        Ok(log)
+    }
+
+    /// The zxids whose states these snapshots and the log can reproduce, oldest first. The last
+    /// range is open. The others end at a snapshot, because the entries just before a state
+    /// transfer may never have been committed.
+    pub(super) fn ranges(&self, snapshots: &[Zxid]) -> Vec<RangeInclusive<Zxid>> {
+        let range = |(index, group): (usize, &Vec<LogBase>)| {
+            let next = self.bases.get(index + 1).map(|next| next[0].at);
+            let is_inside = |at: &Zxid| *at >= group[0].at && next.is_none_or(|next| *at < next);
+            let inside = snapshots.iter().copied().filter(is_inside);
+            Some(inside.clone().min()?..=if next.is_some() { inside.max()? } else { LATEST })
+        };
+        self.bases.iter().enumerate().filter_map(range).collect()
+    }
+
+    /// The log that continues the snapshot at `from`, at least up to `to`. Both are in one range.
+    pub(super) fn read<D: Disk>(
+        &self,
+        disk: &D,
+        dir: &Path,
+        (from, to): (Zxid, Zxid),
+    ) -> Result<RecoveredJournal, MigrateError> {
+        let incomplete = || MigrateError::Incomplete(dir.to_owned());
+        let base =
+            self.bases.iter().flatten().rfind(|base| base.at <= from).ok_or_else(incomplete)?;
+        let (mut slots, mut is_done) = (BTreeMap::new(), false);
+        read_with_archive(disk, dir, &mut |PositionedRecord { record, .. }| match record {
+            _ if is_done => {}
+            Record::Entry { at, bytes } if at.0.cast_unsigned() > base.index => {
+                slots.insert(at, LogSlot::decode(at.0.cast_unsigned(), bytes));
+            }
+            Record::Truncate { to } => drop(slots.split_off(&to.next())),
+            Record::Checkpoint { at, state } => {
+                let base = LogBase::decode(at.0.cast_unsigned(), state);
+                is_done = base.is_some_and(|base| base.at > to);
+            }
+            Record::Entry { .. }
+            | Record::Register { .. }
+            | Record::Text { .. }
+            | Record::Mark { .. }
+            | Record::Successor { .. } => {}
+        })?;
+        // A running server may have purged the first entries since the scan.
+        let in_order = (base.index + 1..).zip(slots.into_values());
+        let slots = in_order.map(|(index, slot)| slot.filter(|slot| slot.index == index));
+        Ok(RecoveredJournal {
+            registers: self.registers.clone(),
+            base: Some(base.clone()),
+            slots: slots.collect::<Option<_>>().ok_or_else(incomplete)?,
+            applied: from,
+            is_lost: false,
+        })
+    }
+}
+
+/// A position after every entry.
+pub(super) const LATEST: Zxid = Zxid(i64::MAX);
