@@ -72,6 +72,8 @@ gauges! {
         client_cert_expiry_timestamp_seconds: Option<i64>,
         /// When the certificate for quorum connections expires; `None` without TLS.
         quorum_cert_expiry_timestamp_seconds: Option<i64>,
+        /// When the last backup was taken from this server; `None` if there was none.
+        last_backup_timestamp_seconds: Option<i64>,
         /// The estimated memory of the tree; `None` if the host has no limit for it.
         tree_bytes: Option<i64>,
         /// The limit for `tree_bytes`.
@@ -188,6 +190,7 @@ impl Gauges {
             ("differing_settings_count", self.differing_settings_count),
             ("client_cert_expiry_timestamp_seconds", self.client_cert_expiry_timestamp_seconds),
             ("quorum_cert_expiry_timestamp_seconds", self.quorum_cert_expiry_timestamp_seconds),
+            ("last_backup_timestamp_seconds", self.last_backup_timestamp_seconds),
             ("tree_bytes", self.tree_bytes),
             ("max_tree_bytes", self.max_tree_bytes),
             ("synced_observers", self.synced_observers),
@@ -297,6 +300,11 @@ pub(crate) const OTHER_GAUGES: &[MetricDeclaration] = &[
         "quorum_cert_expiry_timestamp_seconds",
         "tls",
         "Expiry of the certificate for members, or of its CA, as Unix time.",
+    ),
+    declare_gauge(
+        "last_backup_timestamp_seconds",
+        "storage",
+        "The last `quorate backup --local` of this server, as Unix time.",
     ),
     declare_gauge("watch_memory_bytes", "connections", "Estimated memory of all watches."),
     declare_gauge(

@@ -225,6 +225,7 @@ mod tests {
             client_limit_refusals: Some(0),
             client_cert_expiry_timestamp_seconds: Some(0),
             quorum_cert_expiry_timestamp_seconds: Some(0),
+            last_backup_timestamp_seconds: Some(0),
             ..Gauges::default()
         };
         let shown = lines(&gauges, &TrafficStats::default(), &Metrics::default()).join("\n");

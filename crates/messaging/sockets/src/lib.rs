@@ -7,8 +7,12 @@
 //!   On a machine without IPv6, they mean every IPv4 address.
 //! - All sockets are non-blocking.
 
+#[cfg(unix)]
+mod control;
 mod wait_notice;
 
+#[cfg(unix)]
+pub use control::{CONTROL_SOCKET, at_control_socket};
 pub use wait_notice::with_wait_notice;
 
 use socket2::{Domain, Socket, TcpKeepalive, Type};

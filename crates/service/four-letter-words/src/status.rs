@@ -74,6 +74,18 @@ pub struct MemberStatus {
     /// If the server is not serving, its latest recent refusal with each peer.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub refusals: Vec<PeerRefusal>,
+    /// The server lines of the member's own file; `None` in releases that cannot reload them.
+    pub server_lines: Option<String>,
+    /// The value of `reconfigEnabled`.
+    pub is_reconfig_enabled: bool,
+    /// Whether the member has no data.
+    pub is_empty: bool,
+    /// Whether the member founds no ensemble until an operator has run `quorate init`.
+    pub awaits_init: bool,
+    /// With Totem over UDP: the members that this one's unicast datagrams do not reach.
+    pub udp_unreachable: Vec<i64>,
+    /// The same for multicast. Those members get unicast copies.
+    pub multicast_unreachable: Vec<i64>,
 }
 
 /// A member has refused a peer, or the peer has refused it.

@@ -33,6 +33,7 @@ mod publish;
 pub(crate) mod read_request;
 mod restored_zxid;
 mod round_metrics;
+mod server_lines;
 mod transfer_meter;
 mod transfers;
 mod tree_source;

@@ -22,7 +22,7 @@
 //! | `driver` | one round of the member: inputs, commits to the journal, and outputs |
 //! | `service` | connects the driver to the threads; snapshots and disk reads beside it |
 //! | `jobs` | recovery, restores, exports, purging and periodic checks |
-//! | `admin` | four-letter words, admin commands and metrics |
+//! | `admin` | four-letter words, admin commands, the control socket and metrics |
 //! | `clients` | client connections and the worker threads |
 //! | `server` | starts and stops all of these |
 //!
@@ -48,17 +48,21 @@ mod state;
 mod status;
 mod worker;
 
+pub use admin::control::ConfigLoader;
 pub use admin::handle::{Health, ServerHandle};
 pub use admin::server_view::{MetricsSnapshot, ServerView};
 pub use jobs::bootstrap::permit_bootstrap;
 pub use jobs::capacity::{CapacityLimits, connections_for_files};
 pub use jobs::data_size::{DataSize, StoredData, estimate_stored_data};
 pub use jobs::export::ExportedSnapshot;
-pub use jobs::migration::{LockedServerData, MigrationError};
+pub use jobs::migration::{LockedServerData, MigrationError, random_number};
+pub use jobs::offline_restore::RestoreTarget;
 pub use jobs::restore::RestoreError;
 pub use keeper::{ephemeral_memory, watch_memory};
 pub use node::EngineKind;
-pub use node::migration::{DataSummary, MigrationReport, SurvivorData, SurvivorLogPosition};
+pub use node::migration::{
+    DataSummary, MigrationReport, RestoreOrigin, SurvivorData, SurvivorLogPosition,
+};
 pub use peers::other_members::MemberProbeResults;
 pub use peers::{PeerConnection, PeerDialer};
 pub use process::environment::{environment, file_descriptors};

@@ -10,10 +10,12 @@
 //! transfer, it transfers leadership to another member. Finally it stops its threads and closes its
 //! files.
 
+mod endpoints;
 mod full_disk;
 
 use crate::settings::start_error::StartError;
 
+use crate::admin::control::{ConfigLoader, ControlSocket};
 use crate::admin::handle::ServerHandle;
 use crate::clients::threads;
 use crate::driver::commit_queue::JournalCommitQueue;
@@ -24,7 +26,7 @@ use crate::handover::scheduler::Scheduler;
 use crate::jobs::monitors;
 use crate::jobs::restore;
 use crate::jobs::startup_recovery::{self, RecoveredData, RecoveryTimes};
-use crate::peers::{LinkContext, PeerLinks, PeerSettings, WorkerRuntime};
+use crate::peers::{LinkContext, PeerLinks, WorkerRuntime};
 use crate::process::clock::Clock;
 use crate::process::failure::FatalErrorSignal;
 use crate::process::periodic::PeriodicThread;
@@ -41,7 +43,8 @@ use crate::state::ports::{self, ClientListenPort};
 use crate::state::shared::{MemberSharedState, TreeAndConnections};
 use crate::status::counters::millis;
 use crate::status::published::PublishedMemberState;
-use config::{ClientListener, Config, TlsMode};
+use config::Config;
+use endpoints::NetworkEndpoints;
 use metrics::Metrics;
 use node::{Member, RecoverError};
 use std::io;
@@ -77,6 +80,7 @@ pub struct Server {
     slow_disk_driver: JoinHandle<()>,
     disk_monitors: Vec<PeriodicThread>,
     monitors: Vec<PeriodicThread>,
+    control: Option<ControlSocket>,
     locks: Vec<DirLock>,
 }
 
@@ -160,6 +164,15 @@ impl Server {
         ServerHandle::new(&self.service)
     }
 
+    /// Lets local commands take backups and reload the server lines. A server also runs on a file
+    /// system that has no sockets, so a failure is only logged.
+    pub fn open_control_socket(&mut self, loader: ConfigLoader) {
+        match ControlSocket::open(self.handle(), self.runtimes[0].handle(), loader) {
+            Ok(socket) => self.control = Some(socket),
+            Err(error) => tracing::warn!(%error, "{NO_CONTROL_SOCKET}"),
+        }
+    }
+
     /// Advances the clock, for tests: all timers that expire in the skipped time fire now.
     /// Connected clients count as active, and so keep their sessions. In an ensemble, the other
     /// members will consider this member dead.
@@ -178,9 +191,11 @@ impl Server {
             slow_disk_driver,
             disk_monitors,
             monitors,
+            control,
             locks,
             ..
         } = self;
+        drop(control);
         drop(monitors);
         tracing::info!("stopping: no longer accepting connections or requests");
         state.stopping.store(true, Ordering::SeqCst);
@@ -287,6 +302,7 @@ impl<D: Disk + Send + Sync + 'static> RecoveredServer<D> {
             slow_disk_driver,
             disk_monitors,
             monitors,
+            control: None,
             locks,
         })
     }
@@ -303,47 +319,6 @@ fn transfer_leadership(state: &Arc<SharedServerState>) {
         std::thread::sleep(DRAIN_PAUSE);
         state.drive_until_idle();
     }
-}
-
-/// The ports and TLS state for connections with clients and with other members. Both are set up
-/// before recovery, so that errors are reported immediately.
-struct NetworkEndpoints {
-    /// The address of the main port.
-    address: SocketAddr,
-    ports: Vec<ClientListenPort>,
-    handshakes: Option<TlsHandshakePool>,
-    peers: PeerSettings,
-}
-
-impl NetworkEndpoints {
-    /// Binds the ports, records their actual numbers, and loads the certificates.
-    fn open(settings: &mut Settings) -> Result<NetworkEndpoints, StartError> {
-        let (main, address) = open_client_port(&mut settings.config.listen)?;
-        let mut ports = vec![main];
-        if let Some(secure) = &mut settings.config.tls.listen {
-            ports.push(open_client_port(secure)?.0);
-        }
-        let has_tls = ports.iter().any(|port| port.tls_mode != TlsMode::Plain);
-        let handshakes = has_tls.then(|| TlsHandshakePool::start(&settings.config)).transpose()?;
-        Ok(NetworkEndpoints { address, ports, handshakes, peers: settings.peer_settings()? })
-    }
-}
-
-fn open_client_port(
-    listen: &mut ClientListener,
-) -> Result<(ClientListenPort, SocketAddr), StartError> {
-    let host = listen.address.as_deref().unwrap_or("0.0.0.0");
-    let failed = |source| StartError::Listen { address: format!("{host}:{}", listen.port), source };
-    let listener = ports::bind(listen).map_err(failed)?;
-    let address = listener.local_addr().map_err(failed)?;
-    let what = match listen.tls_mode {
-        TlsMode::Plain => "",
-        TlsMode::Tls => " for TLS",
-        TlsMode::Both => " for plaintext and TLS",
-    };
-    tracing::info!("binding to port {}{what}", ports::display_address(address));
-    listen.port = address.port();
-    Ok((ClientListenPort::new(listen.tls_mode, listener), address))
 }
 
 fn build_service<D>(
@@ -480,6 +455,8 @@ fn worker_count(asked: usize) -> usize {
     std::thread::available_parallelism().map_or(1, |processors| (processors.get() - 1).max(1))
 }
 
+const NO_CONTROL_SOCKET: &str = "cannot create a socket in dataDir: `quorate backup --local` and \
+                                 `quorate ensemble reload` will not work";
 const UNSYNCED_NAMES: &str = "this file system cannot sync directories: a power failure may lose \
                               new files, including acknowledged writes";
 /// How long a shutdown waits for clients to read their replies.

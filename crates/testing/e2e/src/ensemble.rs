@@ -60,6 +60,8 @@ struct EnsembleMember {
     listed: Option<Vec<usize>>,
     /// If set, the member runs this other build of our server, such as an earlier release.
     binary: Option<PathBuf>,
+    /// Whether a start leaves `zoo.cfg` as it is.
+    keeps_config: bool,
 }
 
 /// An ensemble. Its methods identify members by index; the server id in `zoo.cfg` is the index plus
@@ -134,6 +136,7 @@ impl Ensemble {
                 process: MemberProcess::Down,
                 listed: None,
                 binary: None,
+                keeps_config: false,
             });
         }
         for n in ensemble.indices() {

@@ -40,7 +40,7 @@ pub fn wait_within(
     Ok(())
 }
 
-/// Copies a directory with everything in it.
+/// Copies a directory with everything in it but sockets.
 ///
 /// # Errors
 /// If a file cannot be copied.
@@ -49,7 +49,11 @@ pub fn copy_directory(from: &Path, to: &Path) -> Result<()> {
     for entry in fs::read_dir(from)? {
         let entry = entry?;
         let (from, to) = (entry.path(), to.join(entry.file_name()));
-        if from.is_dir() { copy_directory(&from, &to)? } else { fs::copy(from, to).map(drop)? }
+        if from.is_dir() {
+            copy_directory(&from, &to)?;
+        } else if from.is_file() {
+            fs::copy(from, to)?;
+        }
     }
     Ok(())
 }

@@ -20,6 +20,8 @@ mod from_nodes;
 mod history_point;
 mod install;
 mod live;
+mod local;
+mod new_ensemble;
 mod plan;
 mod progress;
 mod restore;
@@ -28,6 +30,7 @@ pub(crate) mod snapshot;
 mod subtree;
 
 pub use create::BackupArguments;
+pub use new_ensemble::InitialState;
 pub use restore::RestoreArguments;
 pub(crate) use subtree::SERVERS_OWN;
 

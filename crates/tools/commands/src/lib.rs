@@ -4,6 +4,7 @@
 
 pub mod backup;
 mod connect;
+pub mod control;
 pub mod group;
 pub mod inspect;
 pub mod lock;

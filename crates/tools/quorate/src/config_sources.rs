@@ -52,6 +52,24 @@ pub(crate) fn load_config(file: &Path) -> Result<Config, String> {
     Ok(resolve_config(load_with_script_flags(file, None)?)?.config)
 }
 
+/// The data directory of a server that is given by its `zoo.cfg`, or by that directory itself.
+pub(crate) fn data_dir_of(path: &Path) -> Result<PathBuf, String> {
+    if path.is_dir() { Ok(path.to_owned()) } else { Ok(load_config(path)?.storage.data_dir) }
+}
+
+/// Replaces a `zoo.cfg` in the arguments of `quorate backup` with the directories that it names.
+pub(crate) fn resolve_backup_dirs(
+    arguments: &mut commands::backup::BackupArguments,
+) -> Result<(), String> {
+    arguments.local = arguments.local.as_deref().map(data_dir_of).transpose()?;
+    if let Some(file) = arguments.from_data.as_mut().filter(|it| it.is_file()) {
+        let storage = load_config(file)?.storage;
+        *file = storage.data_dir;
+        arguments.log_dir.get_or_insert(storage.data_log_dir);
+    }
+    Ok(())
+}
+
 /// A `zoo.cfg` together with the flags that ZooKeeper's start script would add. `config_dir`
 /// overrides `ZOOCFGDIR`.
 pub(crate) fn load_with_script_flags(

@@ -1,21 +1,25 @@
-//! `quorate ensemble`: shows the members and their links, and says whether a member may stop.
+//! `quorate ensemble`: shows the members and their links, says whether one may stop, and changes them.
 //!
 //! The crate `console` polls the members and decides, so the web console gives the same answers.
 
+mod change;
+mod steps;
 mod table;
 mod targets;
 
-use crate::serve::{BAD_CONFIG, fail};
+use crate::serve::{BAD_CONFIG, fail, to_exit_code};
 use clap::{Args, Subcommand};
+use commands::control::ControlConnection;
 use console::EnsembleStatus;
 use four_letter_words::escape_unprintable;
 use serde_json::json;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 use targets::{EnsembleStatusClient, MemberAddressFlags};
 
-/// Show an ensemble's members and the links between them, or check whether a member may stop.
+/// Show an ensemble's members, check whether one may stop, or change them.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(crate) struct Arguments {
@@ -48,20 +52,34 @@ enum EnsembleCommand {
         #[command(flatten)]
         targets: MemberAddressFlags,
     },
+    /// Replace, move, add or remove members, one safe step at a time
+    Change(change::Arguments),
+    /// Let the server on this machine reread its server lines, without a restart
+    #[command(
+        after_help = "Run it as the server's user, or as root. Exit codes: 0 done, 1 failure, 2 bad arguments"
+    )]
+    Reload {
+        /// The server's zoo.cfg, or its dataDir
+        #[arg(value_name = "ZOO_CFG | DIR")]
+        server: PathBuf,
+    },
 }
 
 pub(crate) fn run(arguments: &Arguments) -> ExitCode {
-    let (EnsembleCommand::Status { targets: flags, .. }
-    | EnsembleCommand::CanStop { targets: flags, .. }) = &arguments.action;
-    let client = match flags.status_client() {
-        Ok(client) => client,
-        Err(error) => return fail(BAD_CONFIG, &error.to_string()),
+    let with_client = |flags: &MemberAddressFlags,
+                       act: &dyn Fn(EnsembleStatusClient) -> ExitCode| {
+        flags.status_client(&[]).map_or_else(|error| fail(BAD_CONFIG, &error.to_string()), act)
     };
-    match arguments.action {
-        EnsembleCommand::Status { json, .. } => {
+    match &arguments.action {
+        EnsembleCommand::Change(arguments) => change::run(arguments),
+        EnsembleCommand::Reload { server } => reload(server),
+        EnsembleCommand::Status { json, targets } => with_client(targets, &|client| {
             let status = client.status();
-            let text =
-                if json { format!("{:#}\n", json!(status)) } else { table::format_status(&status) };
+            let text = if *json {
+                format!("{:#}\n", json!(status))
+            } else {
+                table::format_status(&status)
+            };
             print!("{text}");
             let leaders = status.members.iter().filter(|member| member.state == "leader");
             ExitCode::from(match status.health {
@@ -70,15 +88,40 @@ pub(crate) fn run(arguments: &Arguments) -> ExitCode {
                 "unknown" => EXIT_UNKNOWN,
                 _ => EXIT_YES,
             })
-        }
-        EnsembleCommand::CanStop { id, wait, timeout, .. } => {
-            let Some(id) = id.or(client.own_id) else {
-                return fail(BAD_CONFIG, "give the member's id, or its zoo.cfg in --config");
-            };
-            let timeouts = timeout.map_or(Duration::MAX, Duration::from_secs);
-            ExitCode::from(poll_can_stop(&client, id, if wait { timeouts } else { Duration::ZERO }))
+        }),
+        EnsembleCommand::CanStop { id, wait, timeout, targets } => {
+            with_client(targets, &|client| {
+                let Some(id) = id.or(client.own_id) else {
+                    return fail(BAD_CONFIG, "give the member's id, or its zoo.cfg in --config");
+                };
+                let timeouts = timeout.map_or(Duration::MAX, Duration::from_secs);
+                ExitCode::from(poll_can_stop(
+                    &client,
+                    id,
+                    if *wait { timeouts } else { Duration::ZERO },
+                ))
+            })
         }
     }
+}
+
+fn reload(server: &Path) -> ExitCode {
+    let connection = match crate::config_sources::data_dir_of(server) {
+        Ok(dir) => ControlConnection::open(&dir, "it reads its lines when it starts"),
+        Err(text) => return fail(BAD_CONFIG, &text),
+    };
+    let reloaded = connection.and_then(|mut it| it.request("reload", RELOAD_TIME_MAX));
+    let given = crate::config_sources::load_config(server).ok().and_then(|it| it.ensemble);
+    if let (Ok(lines), Some(given)) = (&reloaded, given)
+        && !lines.split_whitespace().eq(given.committed.file_text().split_whitespace())
+    {
+        let cause =
+            "the server has reread the file with which it was started, which has other lines";
+        return fail(EXIT_NO, &format!("{}: {cause}: {lines}", server.display()));
+    }
+    to_exit_code(reloaded.map(|_| {
+        println!("The server has reread its server lines. Other settings need a restart.")
+    }))
 }
 
 /// Asks until the answer is yes or `timeout` has passed, and prints each new answer.
@@ -125,12 +168,14 @@ fn can_stop_result(status: &EnsembleStatus, id: i64) -> (u8, String) {
 const EXIT_YES: u8 = 0;
 const EXIT_NO: u8 = 1;
 const EXIT_UNKNOWN: u8 = 3;
+const RELOAD_TIME_MAX: Duration = Duration::from_secs(30);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 const EXAMPLES: &str = "\
 Examples:
   quorate ensemble status --server zk1:2181,zk2:2181,zk3:2181
-  quorate ensemble can-stop 2 --wait --config /etc/quorate/zoo.cfg";
+  quorate ensemble can-stop 2 --wait --config /etc/quorate/zoo.cfg
+  quorate ensemble change wanted-lines.txt --server zk1:2181";
 const STATUS_CODES: &str = "\
 Exit codes: 0 the ensemble has a quorum, 1 it has none or several leaders, 2 bad arguments,
 3 unknown";

@@ -30,6 +30,7 @@ mod own_binary;
 mod pipes;
 mod purge;
 mod recover;
+mod restore;
 #[cfg(feature = "registry")]
 mod scratch;
 mod scripts;
@@ -67,7 +68,7 @@ enum Command {
     Migrate(migrate::Arguments),
     Recover(recover::Arguments),
     Backup(commands::backup::BackupArguments),
-    Restore(commands::backup::RestoreArguments),
+    Restore(restore::Arguments),
     Shell(commands::shell::Arguments),
     Lock(commands::lock::LockArguments),
     Elect(commands::lock::ElectArguments),
@@ -132,8 +133,8 @@ fn run(command: Command) -> ExitCode {
         Command::Init(arguments) => init::run(&arguments),
         Command::Migrate(arguments) => migrate::run(&arguments),
         Command::Recover(arguments) => recover::run(&arguments),
-        Command::Backup(arguments) => commands::backup::back_up(&arguments),
-        Command::Restore(arguments) => commands::backup::restore(&arguments),
+        Command::Backup(arguments) => back_up(arguments),
+        Command::Restore(arguments) => restore::run(&arguments),
         Command::Shell(arguments) => commands::shell::run(&arguments),
         Command::Lock(arguments) => commands::lock::lock(&arguments),
         Command::Elect(arguments) => commands::lock::elect(&arguments),
@@ -174,6 +175,13 @@ fn run(command: Command) -> ExitCode {
         Command::Container(arguments) => container::run(&arguments),
         Command::Completions(arguments) => manual::print_completions(&arguments),
         Command::Man(arguments) => manual::write_man_pages(&arguments),
+    }
+}
+
+fn back_up(mut arguments: commands::backup::BackupArguments) -> ExitCode {
+    match config_sources::resolve_backup_dirs(&mut arguments) {
+        Ok(()) => commands::backup::back_up(&arguments),
+        Err(text) => serve::fail(serve::BAD_CONFIG, &text),
     }
 }
 

@@ -13,9 +13,9 @@ use std::process::ExitCode;
 /// totem.
 ///
 /// The tree, sessions and ACLs are preserved. First stop all members of the ensemble, and verify
-/// with --check that they all print the same line. Then migrate each member, set engine= in its
-/// zoo.cfg, and start them all. The command prints the epoch or term, zxid and digest of the
-/// migrated data.
+/// with --check that they all print the same zxid, digest and voters. Then migrate each member, set
+/// engine= in its zoo.cfg, and start them all. The command prints the epoch or term, zxid and
+/// digest of the migrated data.
 #[derive(Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Arguments {
@@ -39,8 +39,8 @@ fn engine_parser() -> impl TypedValueParser<Value = EngineKind> {
 }
 
 const AFTER_HELP: &str = "\
-If --check prints different lines, use the data of the most advanced member: by epoch, then zxid,
-for engine=zab; by term, then index, for engine=raft. Copy its dataDir to the others (and the files
+If --check prints different zxids, use the data of the most advanced member: by epoch, then zxid,
+for zab; by term, then index, for raft and totem. Copy its dataDir to the others (and the files
 in its dataLogDir/version-2 into version-2 of the copy), and migrate there with --from-data. With
 engine=paxos no member is certain to have everything: start the ensemble again, and stop it when no
 client is writing.

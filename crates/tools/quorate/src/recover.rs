@@ -28,6 +28,10 @@ pub(crate) struct Arguments {
     /// Do not ask for confirmation
     #[arg(long, conflicts_with = "check")]
     yes: bool,
+    /// Do not wait for the old sessions to time out: their clients are stopped, or the quorum has
+    /// been lost for longer than maxSessionTimeout
+    #[arg(long)]
+    no_wait: bool,
     /// Dry run: print the state of this server's data, and leave the data unchanged
     #[arg(long)]
     check: bool,
@@ -40,7 +44,7 @@ const AFTER_HELP: &str = "\
 Stop all members first. If several have survived, run --check on each, and pass all their ranks in
 --survivor: the command then names the one to recover. Move the data directories of all others
 aside before they start again. This server's old data is kept in version-2.moved-N. See \"Recover
-from a lost quorum\" in docs/operating/ensembles.md.
+from a lost quorum\" in docs/operating/runbook.md.
 
 Exit codes: 0 done, 1 failure, refusal or no confirmation, 2 bad arguments or configuration, 3 the
 server is running, or its data directory cannot be used. --check reports running members, but does
@@ -64,6 +68,7 @@ pub(crate) fn run(arguments: &Arguments) -> ExitCode {
 }
 
 fn recover_ensemble(arguments: &Arguments, config: Config) -> Result<ExitCode, MigrationError> {
+    let session_timeout = config.sessions.timeout_max;
     let stopped = LockedServerData::lock_directories(config)?;
     let survivor = stopped.read_survivor()?;
     print_survivor(&survivor);
@@ -95,6 +100,9 @@ fn recover_ensemble(arguments: &Arguments, config: Config) -> Result<ExitCode, M
             EXIT_FAILURE,
             "nothing was changed; answer yes, or pass --yes, to recover",
         ));
+    }
+    if !arguments.no_wait && !survivor.is_interrupted() {
+        crate::restore::wait_for_old_sessions(session_timeout);
     }
     for place in stopped.force_new_ensemble(survivor)? {
         println!("the old data is in {}", place.display());
@@ -129,6 +137,13 @@ fn print_survivor(survivor: &SurvivorData) {
     }
     if survivor.may_be_fuzzy() {
         println!("No digest confirms this server's snapshot: it may hold parts of later writes.");
+    }
+    println!("All sessions end, and their ephemeral znodes are deleted.");
+    for root in survivor.transaction_roots() {
+        let root = escape_unprintable(&root);
+        println!(
+            "A transaction in {root} is rolled back if its commit record is among the lost writes."
+        );
     }
     println!("Other members that return with their old data are refused.");
     println!("If a quorum of them returns, it forms a second ensemble: keep them stopped.");

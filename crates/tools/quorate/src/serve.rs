@@ -26,7 +26,7 @@ use trace::{AuditRecord, Operation, Outcome};
 ///
 /// Without arguments, runs a standalone server on port 2181 that stores its data in ./quorate-data.
 /// Given an existing zoo.cfg, runs with that configuration and uses its data directory in place.
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 #[command(after_help = AFTER_HELP)]
 pub(crate) struct Arguments {
     /// A zoo.cfg file, or ZooKeeper's positional arguments: `clientPort dataDir`, optionally
@@ -177,13 +177,15 @@ fn serve(arguments: &Arguments, loaded: LoadedConfig) -> ExitCode {
         Ok(signal) => exit_during_startup(signal),
         Err(recovered) => recovered.and_then(RecoveredServer::serve),
     };
-    let server = match started {
+    let mut server = match started {
         Ok(server) => server,
         Err(error) => {
             audit(Operation::ServerStart, Outcome::Failure);
             return fail_to_start(&error);
         }
     };
+    let sources = arguments.clone();
+    server.open_control_socket(Arc::new(move || Ok(config_sources::load(&sources)?.config)));
     ports.attach_server(server.handle());
     audit(Operation::ServerStart, Outcome::Success);
     notify::send_status("READY=1");

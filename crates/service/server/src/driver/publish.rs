@@ -5,7 +5,7 @@ use crate::peers::ProbeResponse;
 use crate::process::sync::lock;
 use crate::status::events;
 use crate::status::limit_log::LimitReached;
-use crate::status::role_status::RoleStatus;
+use crate::status::role_status::{MemberDetails, RoleStatus};
 use base::{Time, Zxid};
 use broadcast::LinkId;
 use std::time::Duration;
@@ -46,8 +46,16 @@ impl MemberDriver {
             has_data: status.committed > Zxid::ZERO,
         };
         let relations = self.member.membership_status();
-        self.published
-            .set_role_status(RoleStatus { relations, ..self.role_tracker.role_status(status) });
+        let details = MemberDetails {
+            server_lines: self.ensemble.as_ref().map(|it| it.committed.clone()),
+            has_data: self.has_uncopied_history || status.committed > Zxid::ZERO,
+            broken_udp_paths: self.member.broken_udp_paths(),
+        };
+        self.published.set_role_status(RoleStatus {
+            relations,
+            details,
+            ..self.role_tracker.role_status(status)
+        });
     }
 
     /// Counts, publishes and logs an event of the member.

@@ -10,6 +10,7 @@ use broadcast::BootstrapPolicy;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use storage::{StdDisk, make_dir, write_text};
 
@@ -44,6 +45,7 @@ pub(crate) fn start_marker_poller(
 
 fn poll_bootstrap_marker(state: &Arc<SharedServerState>, marker: &Path, was_marked: &mut bool) {
     let is_marked = marker.exists();
+    state.published.is_initialized.store(is_marked, Ordering::Relaxed);
     let is_new = std::mem::replace(was_marked, is_marked) != is_marked;
     if is_marked && state.with_driver(|driver| driver.has_ensemble()) {
         match write_text(&StdDisk, marker, None) {

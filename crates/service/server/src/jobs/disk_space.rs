@@ -63,7 +63,7 @@ impl<D: Disk> DiskSpaceMonitor<D> {
             purger.purge_on_schedule(&self.disk);
         }
         if self.low_space_alarm(snapshot, margin).is_some() {
-            self.purge_early();
+            self.purge_early(snapshot);
         }
         alarms.set(AlarmKind::DiskSpace, self.low_space_alarm(snapshot, margin));
         let Some(failure) = published.disk_failure.get() else { return };
@@ -85,7 +85,7 @@ impl<D: Disk> DiskSpaceMonitor<D> {
         failure: &DiskFailure,
         snapshot: u64,
     ) -> Option<String> {
-        self.purge_early();
+        self.purge_early(snapshot);
         // The full directory may be a third one, such as that of the configuration file.
         let mut needs = self.required_space(snapshot);
         needs.extend(failure.full_dir.iter().map(|dir| (dir.clone(), 0)));
@@ -122,9 +122,18 @@ impl<D: Disk> DiskSpaceMonitor<D> {
         })
     }
 
-    fn purge_early(&mut self) {
+    fn purge_early(&mut self, snapshot: u64) {
         if let Some(purger) = &mut self.purger {
             purger.purge_early(&self.disk);
+        }
+        // Only `backup --at` reads archived segments, so they go even if purging is off.
+        let Some(logs) = self.dirs.iter().map(storage::DataDirs::logs).next() else { return };
+        let needed = snapshot + FreeSpaceMargin::ALL_CLEAR.bytes_for(self.disk.capacity(&logs));
+        let archived = storage::journal::archived_up_to(&self.disk, &logs, base::Zxid(i64::MAX));
+        for path in archived.into_iter().flatten() {
+            if self.disk.free_space(&logs) < needed && self.disk.remove(&path).is_ok() {
+                tracing::warn!(path = %path.display(), "removed an archived segment for lack of space");
+            }
         }
     }
 

@@ -2,22 +2,20 @@
 //!
 //! The server's own snapshots are fuzzy: they may contain changes made after the zxid in their
 //! name. That is safe because recovery replays the log on top of them. The recipient of an export
-//! does not have that log. So if any write happened during the snapshot, this module rebuilds the
-//! state at one exact zxid from disk, and writes it as a second snapshot.
+//! does not have that log. So if any write happened during the snapshot, this module writes a
+//! second one, for which the tree keeps a copy of each znode that changes meanwhile.
 
 use crate::jobs::restore::StagingDir;
-use crate::process::memory::memory_for_tree_copy;
+use crate::process::sync::lock;
 use crate::service::SharedServerState;
 use crate::service::snapshots;
-use crate::state::shared::TreeAndConnections;
 use base::Zxid;
-use broadcast::LogFormat;
-use node::RecentEntryLimits;
+use node::{SnapshotOptions, SnapshotTask};
 use std::fs::File;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use storage::StdDisk;
+use storage::{Disk, StdDisk};
 
 /// A snapshot as an open file, which may already be unlinked.
 #[derive(Debug)]
@@ -33,34 +31,13 @@ pub struct ExportedSnapshot {
 /// Writes a snapshot to the data directory, and returns a point-in-time snapshot for export.
 ///
 /// # Errors
-/// If the disk fails, or there is not enough memory for a second tree.
+/// If the disk fails, or there is not enough memory for the znodes that change.
 pub(crate) fn export_snapshot(state: &Arc<SharedServerState>) -> Result<ExportedSnapshot, String> {
-    let has_log = state.settings.engine().capabilities().store != LogFormat::Journal;
-    let mut last = Zxid::ZERO;
-    for _ in 0..if has_log { 1 } else { QUIET_TRIALS } {
-        let taken = state.snapshots.take_now(state)?;
-        last = state.shared.tree().last_txn();
-        if last == taken {
-            return open_snapshot(&state.settings.dirs().snapshots(), taken)
-                .map_err(|error| error.to_string());
-        }
+    let taken = state.snapshots.take_now(state)?;
+    if state.shared.tree().last_txn() != taken {
+        return export_exactly(state);
     }
-    if !has_log {
-        return Err(
-            "the tree changed during the transfer, and this engine can only send an unchanged \
-             tree: try again when fewer clients write, or use `quorate backup --from-data`"
-                .to_owned(),
-        );
-    }
-    let tree_bytes = state.shared.tree().memory();
-    if tree_bytes > memory_for_tree_copy() {
-        return Err(
-            "the tree changed during the transfer, and there is not enough memory for a copy: try \
-             again when fewer clients write, or use `quorate backup --from-data`"
-                .to_owned(),
-        );
-    }
-    export_at_zxid(state, last)
+    open_snapshot(&state.settings.dirs().snapshots(), taken).map_err(|error| error.to_string())
 }
 
 /// Writes a snapshot to the data directory, for this server's own use.
@@ -82,36 +59,44 @@ fn open_snapshot(dir: &Path, zxid: Zxid) -> io::Result<ExportedSnapshot> {
     Ok(ExportedSnapshot { zxid, len: file.metadata()?.len(), file })
 }
 
-/// Rebuilds the state at `zxid`, which must be in the log, and writes it as a snapshot.
-fn export_at_zxid(state: &SharedServerState, zxid: Zxid) -> Result<ExportedSnapshot, String> {
-    let settings = &state.settings;
-    let (dirs, options) = (settings.dirs(), settings.recovery_options());
-    let (tree, _) = node::reload_tree_at(
-        &StdDisk,
-        &dirs,
-        options,
-        settings.tree_config(),
-        zxid,
-        RecentEntryLimits::NONE,
-    )
-    .map_err(|error| error.to_string())?;
-    let data_dir = &settings.config.storage.data_dir;
-    let directory =
-        StagingDir::create_named(data_dir, STAGING_DIR).map_err(|error| error.to_string())?;
-    let dir = directory.dirs().snapshots();
-    // Like any snapshot, this one pauses regularly to leave disk time for the log.
-    let taken = snapshots::take_snapshot(
-        &TreeAndConnections::new(tree),
-        &StdDisk,
-        &dir,
-        settings.snapshot_options(),
-        None,
-    );
-    let taken = taken.map_err(|(_, error)| error.to_string())?;
-    open_snapshot(&dir, taken).map_err(|error| error.to_string())
+/// Writes the present state to a temporary file. A slow recipient thus costs no memory.
+///
+/// # Errors
+/// As for [`export_snapshot`].
+pub(crate) fn export_exactly(state: &Arc<SharedServerState>) -> Result<ExportedSnapshot, String> {
+    let _turn = lock(&state.snapshots.exporting);
+    write_exact_snapshot(state).map_err(|error| error.to_string())
 }
 
-/// How many times to try to take a snapshot during which no write happens. This applies to engines
-/// whose log cannot be replayed up to a given zxid.
-const QUIET_TRIALS: usize = 3;
+fn write_exact_snapshot(
+    state: &Arc<SharedServerState>,
+) -> Result<ExportedSnapshot, Box<dyn std::error::Error>> {
+    let staging = StagingDir::create_named(&state.settings.config.storage.data_dir, STAGING_DIR)?;
+    let dir = staging.dirs().snapshots();
+    let free = StdDisk.free_space(&dir);
+    let walk = {
+        let tree = state.shared.tree();
+        if tree.is_fuzzy() {
+            return Err("this server has not caught up with its snapshot: try again".into());
+        }
+        // A full disk would stop the member, which also needs room for its own next snapshot.
+        if free / 2 < tree.memory() as u64 {
+            return Err("dataDir has no room for a temporary snapshot: use --from-data".into());
+        }
+        tree.begin_exact_walk()
+    };
+    let zxid = walk.start;
+    let options = SnapshotOptions { last_zxid: true, ..state.settings.snapshot_options() };
+    let mut task = SnapshotTask::start(StdDisk, &dir, walk, options)?;
+    snapshots::write_nodes(&mut task, &state.shared, Some(state))?;
+    if task.is_abandoned_by(&state.shared.tree()) {
+        return Err(NO_MEMORY.into());
+    }
+    let end = SnapshotTask::<StdDisk>::end(&state.shared.tree());
+    task.finish(end)?;
+    Ok(open_snapshot(&dir, zxid)?)
+}
+
+const NO_MEMORY: &str = "more of the tree changed during the snapshot than fits in memory: try \
+                         again, or use `quorate backup --from-data`";
 pub(crate) const STAGING_DIR: &str = "quorate.snapshot";

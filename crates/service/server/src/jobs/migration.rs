@@ -16,6 +16,7 @@ use node::migration::{
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use storage::{DataDirs, DirLock, LockError, StdDisk};
+use wire::quorum::Membership;
 
 /// Why the data was not migrated.
 #[derive(Debug, thiserror::Error)]
@@ -97,19 +98,13 @@ impl LockedServerData {
         &self,
         survivor: &SurvivorData,
     ) -> Result<MemberProbeResults, MigrationError> {
-        let (listed, me) = (&self.migration.initial, self.migration.me.0.cast_signed());
         let copied = other_members::saved_server_lines(&self.config.storage.data_dir);
         if copied.is_none() {
             // ZooKeeper and earlier releases leave no copy, and the operator edits the file next.
             other_members::save_server_lines(&self.config);
         }
         let stored = survivor.stored_membership().into_iter().chain(copied).collect();
-        let settings = Settings::new(self.config.clone(), String::new());
-        let results = MemberProbeResults::collect(me, listed, stored, |membership| {
-            peers::probe_members_once(settings.peer_settings()?, me, self.engine, membership)
-                .map_err(StartError::System)
-        });
-        results.map_err(|error| MigrationError::Configuration(Box::new(error)))
+        probe_members(&self.config, self.migration.me, &self.migration.initial, stored)
     }
 
     /// Checks that this server would be the only voter after [`LockedServerData::force_new_ensemble`].
@@ -134,9 +129,7 @@ impl LockedServerData {
         &self,
         survivor: SurvivorData,
     ) -> Result<Vec<PathBuf>, MigrationError> {
-        let rng = crate::process::seeded_rng().map_err(StartError::System);
-        let random =
-            rng.map_err(|error| MigrationError::Configuration(Box::new(error)))?.next_u64();
+        let random = random_number()?;
         let set_aside =
             self.migration.force_new_ensemble(&StdDisk, survivor, random, Clock::start().wall())?;
         // The recovery copy now holds only empty directories and marker files, so a failure to
@@ -169,7 +162,31 @@ impl LockedServerData {
     }
 }
 
-fn migration_from_config(config: Config) -> Result<EngineMigration, MigrationError> {
+/// A number from the operating system's source of randomness.
+///
+/// # Errors
+/// If that source fails.
+pub fn random_number() -> Result<u64, MigrationError> {
+    let rng = crate::process::seeded_rng().map_err(StartError::System);
+    Ok(rng.map_err(|error| MigrationError::Configuration(Box::new(error)))?.next_u64())
+}
+
+/// Connects to the members that the file lists, and to those of the `stored` memberships.
+pub(super) fn probe_members(
+    config: &Config,
+    me: base::NodeId,
+    listed: &Membership,
+    stored: Vec<Membership>,
+) -> Result<MemberProbeResults, MigrationError> {
+    let (settings, me) = (Settings::new(config.clone(), String::new()), me.0.cast_signed());
+    let results = MemberProbeResults::collect(me, listed, stored, |membership| {
+        peers::probe_members_once(settings.peer_settings()?, me, settings.engine(), membership)
+            .map_err(StartError::System)
+    });
+    results.map_err(|error| MigrationError::Configuration(Box::new(error)))
+}
+
+pub(super) fn migration_from_config(config: Config) -> Result<EngineMigration, MigrationError> {
     let mut settings = Settings::new(config, String::new());
     let (dirs, data_dir) =
         (engine::engine_dirs(&settings), settings.config.storage.data_dir.clone());

@@ -108,7 +108,7 @@ pub(crate) fn recover<D: Disk>(
         if found.tree.is_fuzzy() {
             tracing::warn!(
                 "the log ends before the snapshot, so transactions may be applied in part; see \
-                 \"Incomplete snapshots\" in docs/operating/backup.md"
+                 \"Incomplete snapshots\" in docs/operating/backup-sources.md"
             );
         }
         (found.tree, found.restored, RecoveredMemberState::default())

@@ -69,6 +69,28 @@ impl MemberProbeResults {
         tested.chain(self.skipped.iter().map(|id| (*id, SKIPPED_TEXT.to_owned())))
     }
 
+    /// Why a restore must not begin: a member that runs may serve the old history, or resume it.
+    #[must_use]
+    pub fn reason_not_to_restore(&self) -> Option<String> {
+        let running = self.tests.iter().find(|(_, it)| matches!(it, ProbeResult::Responded(_)));
+        let cause = match running {
+            Some((id, _)) => format!("member {id} is running"),
+            None if self.has_silent_quorum() => {
+                "a quorum of the members accepts connections".to_owned()
+            }
+            None => return None,
+        };
+        Some(format!("{cause}: stop all members first, or pass --token if another one is restored"))
+    }
+
+    /// Whether a quorum accepts connections without reporting its state.
+    fn has_silent_quorum(&self) -> bool {
+        let open = self.tests.iter().filter(|(_, result)| {
+            matches!(result, ProbeResult::Closed | ProbeResult::FailedOnOpenPort(_))
+        });
+        self.memberships.iter().any(|it| it.is_quorum(open.clone().map(|(id, _)| *id)))
+    }
+
     /// Why no new ensemble may be started now, and what to do.
     #[must_use]
     pub fn reason_not_to_recover(&self) -> Option<String> {
@@ -77,15 +99,12 @@ impl MemberProbeResults {
                 |result: &ProbeResult| matches!(result, ProbeResult::Responded(it) if matches(*it));
             self.tests.iter().find(|(_, result)| is_it(result)).map(|(id, _)| id)
         };
-        let open = self.tests.iter().filter(|(_, result)| {
-            matches!(result, ProbeResult::Closed | ProbeResult::FailedOnOpenPort(_))
-        });
         if let Some(id) = first(|it| it.serves) {
             Some(format!(
                 "member {id} is part of a running quorum, and a recovery would create a second \
                  ensemble: start this server normally, or stop all members first"
             ))
-        } else if self.memberships.iter().any(|it| it.is_quorum(open.clone().map(|(id, _)| *id))) {
+        } else if self.has_silent_quorum() {
             let text = "a quorum of the members accepts connections, and may be serving: start \
                         this server normally, or stop all members first";
             Some(text.to_owned())

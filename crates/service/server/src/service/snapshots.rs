@@ -38,6 +38,8 @@ pub(crate) struct SnapshotRunner {
     /// The number of snapshots that have finished.
     ended: Mutex<u64>,
     one_ended: Condvar,
+    /// Held during an export, because exports share a directory.
+    pub(crate) exporting: Mutex<()>,
 }
 
 impl SnapshotRunner {
@@ -71,6 +73,7 @@ impl SnapshotRunner {
             back_up_replaced: None,
             ended: Mutex::default(),
             one_ended: Condvar::new(),
+            exporting: Mutex::default(),
         }
     }
 
@@ -221,7 +224,7 @@ pub(crate) fn take_snapshot<D: Disk>(
     Ok(zxid)
 }
 
-fn write_nodes<D: Disk>(
+pub(crate) fn write_nodes<D: Disk>(
     task: &mut SnapshotTask<D>,
     connections: &TreeAndConnections,
     server: Option<&Arc<SharedServerState>>,

@@ -10,6 +10,8 @@ mod raft;
 mod totem;
 mod zab;
 
+pub(crate) use common_config::shared_settings;
+
 use crate::settings::Settings;
 use base::Time;
 use broadcast::PortId;
@@ -38,8 +40,8 @@ pub enum EngineConfigError {
     /// A standalone server would continue a history that other voters continue too.
     #[error(
         "{}: this data belongs to an ensemble of the voters {voters}, but the configuration is for \
-         a standalone server. Restore the server lines; to shrink the ensemble, see \"Scale\" in \
-         docs/operating/ensembles.md. If this directory is only a copy, remove that file",
+         a standalone server. Restore the server lines; to shrink the ensemble, run `quorate \
+         ensemble change`. If this directory is only a copy, remove that file",
         file.display()
     )]
     EnsembleData {
@@ -51,6 +53,9 @@ pub enum EngineConfigError {
     /// `quorate recover` was interrupted.
     #[error("{}: `quorate recover` was interrupted: run it again", .0.display())]
     Recovering(PathBuf),
+    /// `quorate restore` was interrupted.
+    #[error("{}: `quorate restore` was interrupted: run it again", .0.display())]
+    Restoring(PathBuf),
     /// The engine cannot run with these members.
     #[error("the server lines are not a valid configuration for this engine: {0}")]
     Members(#[from] replication::ConfigurationError),
@@ -112,6 +117,9 @@ pub(crate) fn check_data_matches_engine<D: Disk>(
     settings: &Settings,
 ) -> Result<(), EngineConfigError> {
     let dirs = engine_dirs(settings);
+    if let Some(marker) = dirs.interrupted_restore(disk).map_err(MigrateError::from)? {
+        return Err(EngineConfigError::Restoring(marker));
+    }
     if let Some(copy) = dirs.interrupted_recovery(disk).map_err(MigrateError::from)? {
         return Err(EngineConfigError::Recovering(copy));
     }
@@ -160,12 +168,7 @@ pub(crate) fn pass_file_settings<S: SharedTreeAccess>(
 ) {
     if let Some(ensemble) = &settings.config.ensemble {
         member.set_bootstrap(now, ensemble.engine.bootstrap, out);
-        member.set_config_file(
-            now,
-            &ensemble.committed,
-            common_config::shared_settings(settings, ensemble),
-            out,
-        );
+        member.set_config_file(now, &ensemble.committed, shared_settings(settings, ensemble), out);
     }
 }
 

@@ -95,6 +95,7 @@ impl StartError {
                 EngineConfigError::OtherData { .. }
                 | EngineConfigError::EnsembleData { .. }
                 | EngineConfigError::Recovering(_)
+                | EngineConfigError::Restoring(_)
                 | EngineConfigError::Data(MigrateError::TwoData { .. }),
             )
             | StartError::DataDir(_) => 3,

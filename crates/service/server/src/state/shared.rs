@@ -53,6 +53,7 @@ pub(crate) struct TreeAndConnections {
 
 impl TreeAndConnections {
     /// The state of a tree that no clients use.
+    #[cfg(test)]
     pub(crate) fn new(tree: Tree) -> TreeAndConnections {
         TreeAndConnections::with_limits(tree, ResourceLimits::default(), Clock::start())
     }

@@ -38,6 +38,10 @@ pub(crate) struct PublishedMemberState {
     pub(crate) transfers: Mutex<Vec<four_letter_words::StateTransfer>>,
     /// How much has arrived of the snapshot that this member is receiving or storing.
     pub(crate) received_snapshot_bytes: Mutex<Option<u64>>,
+    /// The Unix time of the last backup through the control socket; 0 if there was none.
+    pub(crate) last_backup: std::sync::atomic::AtomicI64,
+    /// Whether `quorate init` has permitted this member to found an ensemble.
+    pub(crate) is_initialized: AtomicBool,
     pub(crate) alarms: ActiveAlarms,
     pub(crate) disk: DiskActivity,
     /// Why the server no longer writes, if a write has failed.

@@ -24,6 +24,16 @@ pub(crate) struct RoleStatus {
     /// When the member entered read-only mode for lack of a quorum; `None` while it is not in that
     /// mode.
     pub(crate) read_only_since: Option<Time>,
+    pub(crate) details: MemberDetails,
+}
+
+/// What `quorate ensemble` needs besides the role.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct MemberDetails {
+    /// The server lines that the member has last read or written.
+    pub(crate) server_lines: Option<wire::quorum::Membership>,
+    pub(crate) has_data: bool,
+    pub(crate) broken_udp_paths: Vec<(base::NodeId, totem::replica::UdpPath)>,
 }
 
 impl RoleStatus {
@@ -97,7 +107,13 @@ impl RoleChangeTracker {
     /// The member's current role and progress.
     pub(crate) fn role_status(&self, status: PeerStatus) -> RoleStatus {
         let RoleChangeTracker { serving_since, read_only_since, .. } = *self;
-        RoleStatus { status, relations: None, serving_since, read_only_since }
+        RoleStatus {
+            status,
+            relations: None,
+            details: MemberDetails::default(),
+            serving_since,
+            read_only_since,
+        }
     }
 
     /// Records that the member has entered or left read-only mode.
@@ -207,7 +223,8 @@ impl RoleChangeTracker {
 
     fn mark_unavailable(&mut self, now: Time) {
         self.unavailable_since.get_or_insert(now);
-        (self.serving_since, self.promised_at) = (None, None);
+        self.serving_since = None;
+        self.promised_at = None;
         self.in_flight.clear();
     }
 

@@ -29,7 +29,9 @@ impl Ensemble {
         self.replace_disk(n)
     }
 
-    pub(crate) fn id(&self, n: usize) -> u64 {
+    /// The server id of member `n`.
+    #[must_use]
+    pub fn id(&self, n: usize) -> u64 {
         self.members[n].id
     }
 
@@ -47,8 +49,23 @@ impl Ensemble {
     /// If it cannot be written.
     pub fn write_config(&self, n: usize) -> Result<PathBuf> {
         let path = self.directory.path().join(format!("{}.cfg", n + 1));
-        fs::write(&path, self.config_text(n))?;
+        if !self.members[n].keeps_config {
+            fs::write(&path, self.config_text(n))?;
+        }
         Ok(path)
+    }
+
+    /// Replaces the server lines in the `zoo.cfg` of member `n`. From now on, only this method and
+    /// the server write that file.
+    ///
+    /// # Errors
+    /// If it cannot be written.
+    pub fn edit_config(&mut self, n: usize, lines: &[String]) -> Result<()> {
+        let path = self.write_config(n)?;
+        self.members[n].keeps_config = true;
+        let old = fs::read_to_string(&path)?;
+        let kept = old.lines().filter(|line| !line.starts_with("server.")).map(str::to_owned);
+        Ok(fs::write(path, Vec::from_iter(kept.chain(lines.to_vec())).join("\n") + "\n")?)
     }
 
     /// Limits each server's data segment (`ulimit -d`), from its next start on.

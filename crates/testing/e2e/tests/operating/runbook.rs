@@ -1,12 +1,16 @@
-//! Tests the runbook in `docs/operating/ensembles.md`, and common mistakes in following it. The
+//! Tests the runbook in `docs/operating/runbook.md`, and common mistakes in following it. The
 //! `zab` module tests the procedures that are specific to ZAB.
 
+mod advice;
+mod changes;
 mod disks;
 mod founding;
 mod orders;
 mod partitions;
+mod restores;
 mod scaling;
 mod settings;
+mod site;
 mod upgrade;
 mod writer;
 

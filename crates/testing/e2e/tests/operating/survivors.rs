@@ -23,7 +23,7 @@ pub(super) fn recover(
     n: usize,
     flags: &[&str],
 ) -> Result<(Option<i32>, String)> {
-    run("recover", flags, &[&ensemble.write_config(n)?])
+    run("recover", &[flags, &["--no-wait"]].concat(), &[&ensemble.write_config(n)?])
 }
 
 /// Runs a command with these paths at its end. Returns its exit code and output.

@@ -2,6 +2,7 @@
 
 use crate::backup::directory::NO_LOG_TEXT;
 use crate::backup::history_point::HistoryPoint;
+use crate::backup::local::LocalServer;
 use crate::backup::retention::Retention;
 use crate::backup::snapshot::{
     BackupDestination, INCOMPLETE_TEXT, TreeSnapshot, WrittenBackup, node_count,
@@ -28,6 +29,10 @@ pub struct BackupArguments {
     /// directory, the file is created in it and named after the backup's zxid
     #[arg(value_name = "FILE | DIR | -")]
     file: PathBuf,
+    /// Ask the Quorate server on this machine, which has this zoo.cfg or dataDir. Run the command
+    /// as the server's user, or as root
+    #[arg(long, value_name = "ZOO_CFG | DIR", group = "source", conflicts_with_all = ["admin", "server", "from_data", "at", "log_dir"])]
+    pub local: Option<PathBuf>,
     /// URL of an admin server to fetch a snapshot from, such as http://host:8080 or
     /// https://host:8080
     #[arg(long, value_name = "URL", group = "source")]
@@ -36,19 +41,20 @@ pub struct BackupArguments {
     /// given, do so only when no snapshot can be fetched
     #[arg(long, value_name = "HOSTS", group = "source")]
     server: Option<String>,
-    /// Read this dataDir, which may belong to a running or stopped server, or be a copy
-    #[arg(long, value_name = "DIR", group = "source", conflicts_with_all = ["admin", "server"])]
-    from_data: Option<PathBuf>,
+    /// Read the files that this zoo.cfg names, or this dataDir. They may belong to a running or
+    /// stopped server, or be a copy
+    #[arg(long, value_name = "ZOO_CFG | DIR", group = "source", conflicts_with_all = ["admin", "server"])]
+    pub from_data: Option<PathBuf>,
     /// The dataLogDir, if it differs from the dataDir
     #[arg(long, value_name = "DIR", requires = "from_data")]
-    log_dir: Option<PathBuf>,
+    pub log_dir: Option<PathBuf>,
     /// Back up the state after this zxid (0x1a00000003), or at this time (2026-12-24T18:00:00Z)
     #[arg(long, value_name = "ZXID | TIME", requires = "from_data", value_parser = HistoryPoint::parse)]
     at: Option<HistoryPoint>,
     /// Back up only this znode and its descendants
     #[arg(long, value_name = "PATH", default_value = "/")]
     path: String,
-    /// Write DIR/backup-TIME.gz, then remove all but the newest N files with such names
+    /// Write DIR/backup-TIME*.gz, then remove all but this ensemble's newest N such files
     #[arg(long, value_name = "N")]
     keep: Option<NonZeroUsize>,
     #[command(flatten)]
@@ -58,8 +64,9 @@ pub struct BackupArguments {
 }
 
 const AFTER_HELP: &str = "\
---admin and --from-data make a complete backup. --server reads as a client, so the backup has no
-sessions or ephemeral nodes, and container and TTL nodes become persistent nodes.
+Prefer --local: its backup is exact and complete, and a quorum confirms that it is up to date.
+--admin and --from-data save one member's state, which may be stale. --server reads as a client, so
+the backup has no sessions or ephemeral nodes, and container and TTL nodes become persistent nodes.
 
 `quorate restore` restores a backup. Exit codes: 0 done, 1 failure, 2 usage";
 
@@ -69,21 +76,30 @@ pub(crate) fn run(arguments: &BackupArguments) -> Result<()> {
         !is_piped || !stdout().is_terminal(),
         "stdout is a terminal: redirect it, or name a file"
     );
-    let retention = arguments.keep.map(|n| Retention::open(&arguments.file, n)).transpose()?;
-    let target = BackupDestination::new(&match &retention {
+    let mut retention = arguments.keep.map(|n| Retention::open(&arguments.file, n)).transpose()?;
+    let mut target = BackupDestination::new(&match &retention {
         Some(retention) => retention.path.clone(),
         None if is_piped => std::env::temp_dir(),
         None => arguments.file.clone(),
     })?;
-    let snapshot = arguments.read_state(&target)?;
+    let mut server = arguments.local.as_deref().map(LocalServer::connect).transpose()?;
+    let snapshot = arguments.read_state(server.as_mut(), &target)?;
+    // A backup of a subtree neither replaces a whole one, nor counts as one in the metrics.
+    let mut server = server.filter(|_| snapshot.partial.is_none());
     arguments.report_missing_log()?;
-    if let Some(retention) = &retention {
-        retention.check_successor(&snapshot, arguments.from_data.is_some())?;
+    if let Some(retention) = &mut retention {
+        match server.as_ref().and_then(|server| server.identity) {
+            Some(identity) => target.rename(retention.select_predecessors(&snapshot, identity)),
+            None => retention.check_successor(
+                &snapshot,
+                arguments.admin.is_none() && arguments.server.is_none(),
+            )?,
+        }
     }
     if !snapshot.is_exact && arguments.from_data.is_none() {
         eprintln!(
             "quorate: the tree kept changing: writes made just before {} may be only partly \
-             included; --from-data gives an exact state",
+             included; --local and --from-data give an exact state",
             snapshot.zxid
         );
     }
@@ -94,16 +110,22 @@ pub(crate) fn run(arguments: &BackupArguments) -> Result<()> {
             io::copy(&mut file, &mut stdout()).and_then(|size| stdout().flush().map(|()| size));
         let (nodes, size) = (node_count(&snapshot.tree), size.context("stdout")?);
         eprintln!("quorate: {nodes} nodes, {size} bytes, the state after {zxid}");
+        server.iter_mut().for_each(LocalServer::report_stored);
         return Ok(());
     }
     let WrittenBackup { path, nodes, size, already_existed } = target.write(&snapshot)?;
     let there = if already_existed { ", unchanged since an earlier backup" } else { "" };
     println!("{}: {nodes} nodes, {size} bytes, the state after {zxid}{there}", path.display());
+    server.iter_mut().for_each(LocalServer::report_stored);
     retention.map_or(Ok(()), Retention::remove_old)
 }
 
 impl BackupArguments {
-    fn read_state(&self, target: &BackupDestination) -> Result<TreeSnapshot> {
+    fn read_state(
+        &self,
+        local: Option<&mut LocalServer>,
+        target: &BackupDestination,
+    ) -> Result<TreeSnapshot> {
         let whole = match (&self.from_data, &self.admin, &self.server) {
             (Some(data), _, _) => self.read_from_files(data)?,
             (None, Some(url), None) => self.read_via_admin(url, target)?,
@@ -115,7 +137,9 @@ impl BackupArguments {
                 }
             },
             (None, None, Some(servers)) => return self.read_via_client(servers),
-            (None, None, None) => unreachable!("the parser wants one of them"),
+            (None, None, None) => {
+                local.expect("the parser wants a source").fetch_snapshot(target.temp_dir())?
+            }
         };
         if self.path == "/" { Ok(whole) } else { subtree::extract_subtree(&whole, &self.path) }
     }

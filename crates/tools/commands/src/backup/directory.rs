@@ -74,6 +74,7 @@ pub(crate) fn read_state(
     replay_to_zxid(&disk, &dirs, at)
 }
 
+const LOG_ELSEWHERE_TEXT: &str = "if there is a dataLogDir, pass the zoo.cfg or --log-dir";
 const OUTDATED_LOG_TEXT: &str = "the log ends before the snapshot: unless a state transfer was the \
     last change, check that --log-dir is the current dataLogDir";
 
@@ -118,9 +119,19 @@ fn state_from_journal(
         }
         tree => tree?,
     };
-    let tree = tree.ok_or_else(|| {
-        anyhow!("{}: the snapshots and the journal do not cover that point in time", logs.display())
-    })?;
+    let Some(tree) = tree else {
+        let point = |(zxid, time): (Zxid, Option<WallTime>)| match time {
+            Some(time) => format!("{zxid} ({})", format_time(time)),
+            None => zxid.to_string(),
+        };
+        let ranges = reader.covered_ranges()?.into_iter().map(|ends| ends.map(point).join(" to "));
+        let ranges = ranges.reduce(|all, next| format!("{all}, and {next}"));
+        bail!(
+            "{}: the snapshots and the journal do not cover that point in time; they cover {}",
+            logs.display(),
+            ranges.as_deref().unwrap_or("only single snapshots")
+        );
+    };
     Ok(replayed_state(tree.last_zxid(), tree))
 }
 
@@ -158,10 +169,16 @@ fn cannot_rebuild_error(disk: &ReadOnlyDisk, logs: &Path, at: Zxid) -> anyhow::E
     let first = list_logs(disk, logs).ok().and_then(|files| files.first().map(|file| file.first));
     let last = last_logged(disk, logs, READ_OPTIONS).ok().flatten();
     let text = match first.zip(last) {
-        None => "there are no logs".to_owned(),
-        Some((_, last)) if at > last => format!("the last transaction is {last}"),
-        Some((first, _)) if at < first => format!("the logs begin with {first}"),
-        Some(_) => "no earlier snapshot, or no such transaction".to_owned(),
+        None => format!("there are no logs: {LOG_ELSEWHERE_TEXT}"),
+        Some((first, last)) if at > last => {
+            format!("the last transaction is {last}, and the first is {first}")
+        }
+        Some((first, last)) if at < first => {
+            format!("the logs begin with {first}, and end with {last}")
+        }
+        Some((first, last)) => {
+            format!("no earlier snapshot, or no such transaction; the logs cover {first} to {last}")
+        }
     };
     anyhow!("{}: cannot reconstruct the state after {at}: {text}", logs.display())
 }
@@ -173,7 +190,7 @@ fn last_zxid_before(disk: &ReadOnlyDisk, logs: &Path, time: WallTime) -> Result<
     let begins: Vec<(Zxid, WallTime)> =
         files.iter().filter_map(|file| Some((file.first, first_txn_time(&file.path)?))).collect();
     let Some((oldest, begin)) = begins.first().copied() else {
-        bail!("{}: no logs with timestamps", logs.display());
+        bail!("{}: no logs with timestamps: {LOG_ELSEWHERE_TEXT}", logs.display());
     };
     ensure!(
         begin <= time,

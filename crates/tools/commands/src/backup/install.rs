@@ -1,9 +1,14 @@
 //! Restores a backup into an empty data directory, from which a server can then start.
+//!
+//! Each member runs this without a token, so the new identity and epoch are derived from the backup.
 
+use crate::backup::InitialState;
 use crate::backup::snapshot::{TreeSnapshot, write};
 use anyhow::{Result, ensure};
+use base::WallTime;
 use node::EngineKind;
-use std::path::{Path, PathBuf};
+use node::migration::{EngineDirs, RestoreOrigin};
+use std::path::Path;
 use storage::{Compression, DataDirs, DirLock, Disk, StdDisk, make_dir, mark_lost};
 
 /// Writes the state as the first snapshot of the directory.
@@ -11,10 +16,10 @@ use storage::{Compression, DataDirs, DirLock, Disk, StdDisk, make_dir, mark_lost
 /// # Errors
 /// If the directory is in use by a server or already contains a database, or on an I/O error.
 pub(crate) fn install_snapshot(
-    snapshot: &TreeSnapshot,
+    mut state: InitialState,
     data: &Path,
     log: Option<&Path>,
-) -> Result<PathBuf> {
+) -> Result<()> {
     let mut dirs = DataDirs { data: data.to_owned(), log: log.unwrap_or(data).to_owned() };
     let _locks = DirLock::take_all(&mut dirs, true)?;
     let (snapshots, logs) = (dirs.snapshots(), dirs.logs());
@@ -32,11 +37,28 @@ pub(crate) fn install_snapshot(
     }
     make_dir(&StdDisk, &snapshots)?;
     make_dir(&StdDisk, &logs)?;
-    let path = write(snapshot, &snapshots, Compression::None)?;
+    let (zxid, time) = (state.zxid(), WallTime(state.snapshot.latest_mtime()));
+    let epoch = zxid.epoch().saturating_add(EPOCHS_SKIPPED);
+    ensure!(epoch < i32::MAX.cast_unsigned(), "the backup's epoch is too high");
+    let identity = base::Rng::new(state.snapshot.tree.digest() ^ zxid.0.cast_unsigned()).next_u64();
+    let origin = RestoreOrigin { epoch, identity, time };
+    let summary = state.prepare(&origin);
+    let mut snapshot = TreeSnapshot { zxid: origin.first_zxid(), ..state.snapshot };
+    origin.begin_history(&mut snapshot.tree);
+    let path = write(&snapshot, &snapshots, Compression::None)?;
+    origin.write_zab_identity(&StdDisk, &EngineDirs { member: dirs.clone() })?;
     // If the member was marked as having lost its database, clear the mark, so that it may vote
     // again.
     mark_lost(&StdDisk, &dirs, false)?;
-    Ok(path)
+    println!("{}: {summary}", path.display());
+    eprintln!("quorate: {UNCHECKED}");
+    Ok(())
 }
 
+/// More elections than the lost ensemble has plausibly had since the backup.
+const EPOCHS_SKIPPED: u32 = 10_000;
+const UNCHECKED: &str = "--data-dir cannot check that the old members and their sessions have ended, \
+    nor that all members get this backup. If you have restored since this backup was taken, zxids \
+    repeat, and old logs in a dataLogDir undo the restore. `quorate restore FILE ZOO_CFG` has none of \
+    these limits";
 const VERSION_DIR: &str = "version-2";

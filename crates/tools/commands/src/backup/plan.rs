@@ -30,6 +30,8 @@ pub(crate) struct RestorePlan {
     pub(crate) lost_ephemerals: usize,
     /// How many ephemeral nodes exist in the ensemble but not in the backup.
     pub(crate) kept_ephemerals: usize,
+    /// The roots of distributed transactions that the plan leaves as they are.
+    pub(crate) skipped_roots: BTreeSet<String>,
 }
 
 /// Maps a source path in the backup to a destination path in the ensemble.
@@ -133,6 +135,29 @@ impl RestorePlan {
         plan.steps.append(&mut lists);
         plan.counters = lagging_counters(snapshot, way, present, &wanted);
         Ok(plan)
+    }
+
+    /// Removes the steps that would set the outcomes of distributed transactions back.
+    pub(crate) fn skip_transactions(
+        &mut self,
+        snapshot: &TreeSnapshot,
+        way: &PathMapping,
+        present: &NodesByPath,
+    ) {
+        let live = present.iter().filter(|(path, node)| {
+            let has_child = |name: &str| present.contains_key(&format!("{path}/{name}"));
+            tree::is_transaction_root(to_comparable(node).data.unwrap_or_default(), has_child)
+        });
+        let saved = snapshot.tree.transaction_roots();
+        let saved = saved.iter().filter_map(|root| way.destination_of(root));
+        let roots: BTreeSet<String> = live.map(|(path, _)| path.clone()).chain(saved).collect();
+        let is_inside = |path: &str| roots.iter().any(|root| is_in_subtree(path, root));
+        self.steps.retain(|step| {
+            let is_above = || roots.iter().any(|root| is_in_subtree(root, step.path()));
+            !(is_inside(step.path()) || matches!(step, ReconcileOp::Delete { .. }) && is_above())
+        });
+        self.counters.retain(|counter| !is_inside(&counter.parent));
+        self.skipped_roots = roots;
     }
 
     /// How many nodes are created, changed and deleted.

@@ -1,13 +1,14 @@
 //! The `restore` command: restores into an empty data directory, or as a client into a running
 //! ensemble.
 
+use crate::backup::InitialState;
 use crate::backup::apply::{RestoreAttemptOutcome, apply_plan};
 use crate::backup::counters::{LaggingSequenceCounter, advance_counters};
 use crate::backup::install::install_snapshot;
 use crate::backup::live;
 use crate::backup::plan::{PathMapping, RestorePlan, StepDisplay};
 use crate::backup::progress::Progress;
-use crate::backup::snapshot::{INCOMPLETE_TEXT, TreeSnapshot, load, node_count};
+use crate::backup::snapshot::{INCOMPLETE_TEXT, TreeSnapshot, load};
 use crate::backup::subtree::{extract_subtree, is_in_subtree};
 use crate::connect::ConnectOptions;
 use crate::connect::chroot_of;
@@ -18,18 +19,14 @@ use std::io::{IsTerminal, Write, stdin};
 use std::path::PathBuf;
 use tree::PartialBackupMarker;
 
-/// Restore a backup as the data of a new ensemble, or restore a subtree into a running ensemble.
-///
-/// Without --yes, a restore into a running ensemble is a dry run: the command only prints the
-/// znodes that it would create, change and delete. An interrupted restore can be run again, and
-/// then applies the remaining changes.
+/// The arguments that all forms of `restore` share.
 #[derive(Debug, Args)]
 #[command(group = ArgGroup::new("target").required(true), after_help = AFTER_HELP)]
 pub struct RestoreArguments {
     /// A backup, or any snapshot file of a server. `-` is stdin
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Restore into this empty dataDir of a new server
+    /// Restore into this empty dataDir, as for a ZooKeeper server. ZOO_CFG is safer
     #[arg(long, value_name = "DIR", group = "target")]
     data_dir: Option<PathBuf>,
     /// The dataLogDir, if it differs from the dataDir
@@ -51,6 +48,10 @@ pub struct RestoreArguments {
     /// Keep znodes that are not in the backup instead of deleting them
     #[arg(long, requires = "server")]
     keep_others: bool,
+    /// Also restore the outcomes of distributed transactions. That is safe only if no transaction
+    /// has run since the backup
+    #[arg(long)]
+    keep_transactions: bool,
     #[command(flatten)]
     access: ConnectOptions,
 }
@@ -59,43 +60,20 @@ const AFTER_HELP: &str = "\
 In a running ensemble, data, ACLs and the order of sequential nodes are restored. Ephemeral nodes,
 versions and timestamps are not, and existing ephemeral nodes are kept.
 
-Exit codes: 0 done, 1 failure, 2 usage";
+Exit codes: 0 done, 1 failure, 2 usage or bad configuration, 3 the server is running, or its data
+directory cannot be used";
 
 /// The maximum number of times that the ensemble's subtree is compared with the backup. If other
 /// clients keep changing the subtree, the restore then fails.
 const ROUNDS_MAX: u32 = 10;
 
 pub(crate) fn run(arguments: &RestoreArguments) -> Result<()> {
-    let is_piped = arguments.file.as_os_str() == "-";
-    let mut snapshot = if is_piped { load_stdin()? } else { load(&arguments.file, None)? };
-    if snapshot.tree.is_fuzzy() {
-        eprintln!("quorate: {}: {INCOMPLETE_TEXT}", arguments.file.display());
-        snapshot.raise_zxid_to_stats();
-    } else if !snapshot.is_exact {
-        eprintln!("quorate: no digest confirms this snapshot: it may hold parts of transactions");
-    }
-    if let Some(partial) = &snapshot.partial {
-        check_partial_backup(partial, arguments)?;
-    }
-    let from = arguments.path.as_deref().unwrap_or("/");
-    for path in snapshot.inaccessible_paths().iter().filter(|path| is_in_subtree(path, from)) {
-        eprintln!("quorate: {path}: the ACL grants nothing; only the superuser can change it");
-    }
     if let Some(dir) = &arguments.data_dir {
-        let snapshot = if from == "/" { snapshot } else { extract_subtree(&snapshot, from)? };
-        // The restored subtree is the whole tree of the new ensemble.
-        let snapshot = TreeSnapshot { partial: None, ..snapshot };
-        let path = install_snapshot(&snapshot, dir, arguments.log_dir.as_deref())?;
-        let nodes = node_count(&snapshot.tree);
-        println!("{}: {nodes} nodes, the state after {}", path.display(), snapshot.zxid);
-        if arguments.log_dir.is_none() {
-            eprintln!(
-                "quorate: if the server has a separate dataLogDir, move its logs away before you \
-                 start it: it would replay them, and undo the restore"
-            );
-        }
-        return Ok(());
+        let state = arguments.read_for_new_ensemble()?;
+        return install_snapshot(state, dir, arguments.log_dir.as_deref());
     }
+    let snapshot = read_backup(arguments)?;
+    let from = arguments.path.as_deref().unwrap_or("/");
     let way = PathMapping::new(from, arguments.to.as_deref().unwrap_or(from))?;
     let servers = arguments.server.as_deref().unwrap_or_default();
     crate::backup::with_client(&arguments.access, servers, async |client| {
@@ -111,6 +89,41 @@ pub(crate) fn run(arguments: &RestoreArguments) -> Result<()> {
         writeln!(out, "{}; nothing was changed: pass --yes to apply", format_change_counts(&plan))?;
         Ok(())
     })
+}
+
+impl RestoreArguments {
+    /// Reads and verifies the backup.
+    ///
+    /// # Errors
+    /// If the file is damaged, or lacks the subtree.
+    pub fn read_for_new_ensemble(&self) -> Result<InitialState> {
+        let mut snapshot = read_backup(self)?;
+        if let Some(top) = self.path.as_deref().filter(|top| *top != "/") {
+            snapshot = extract_subtree(&snapshot, top)?;
+        }
+        // The restored subtree is the whole tree of the new ensemble.
+        snapshot.partial = None;
+        Ok(InitialState { snapshot, keeps_transactions: self.keep_transactions })
+    }
+}
+
+fn read_backup(arguments: &RestoreArguments) -> Result<TreeSnapshot> {
+    let is_piped = arguments.file.as_os_str() == "-";
+    let mut snapshot = if is_piped { load_stdin()? } else { load(&arguments.file, None)? };
+    if snapshot.tree.is_fuzzy() {
+        eprintln!("quorate: {}: {INCOMPLETE_TEXT}", arguments.file.display());
+        snapshot.raise_zxid_to_stats();
+    } else if !snapshot.is_exact {
+        eprintln!("quorate: no digest confirms this snapshot: it may hold parts of transactions");
+    }
+    if let Some(partial) = &snapshot.partial {
+        check_partial_backup(partial, arguments)?;
+    }
+    let from = arguments.path.as_deref().unwrap_or("/");
+    for path in snapshot.inaccessible_paths().iter().filter(|path| is_in_subtree(path, from)) {
+        eprintln!("quorate: {path}: the ACL grants nothing; only the superuser can change it");
+    }
+    Ok(snapshot)
 }
 
 fn load_stdin() -> Result<TreeSnapshot> {
@@ -129,10 +142,10 @@ fn check_partial_backup(partial: &PartialBackupMarker, options: &RestoreArgument
     let is_misplaced = !chroot.is_empty()
         && options.to.is_none()
         && options.server.as_deref().is_some_and(|servers| chroot_of(servers).is_empty());
-    let place = options
-        .server
-        .as_ref()
-        .map_or("--data-dir DIR".to_owned(), |_| format!("--server HOSTS{chroot}"));
+    let place = options.server.as_ref().map_or(
+        options.data_dir.as_ref().map_or("ZOO_CFG", |_| "--data-dir DIR").to_owned(),
+        |_| format!("--server HOSTS{chroot}"),
+    );
     ensure!(
         options.keep_others || (is_inside && !is_misplaced),
         "{}: is a backup of {partial} only, and all other nodes would be lost: restore it with \
@@ -151,7 +164,11 @@ async fn plan_restore(
     client.sync("/").await?;
     let present = live::read_subtree(client, way.to()).await?;
     let missing = live::missing_ancestors(client, way.to()).await?;
-    RestorePlan::new(snapshot, way, &present, &missing, !options.keep_others)
+    let mut plan = RestorePlan::new(snapshot, way, &present, &missing, !options.keep_others)?;
+    if !options.keep_transactions {
+        plan.skip_transactions(snapshot, way, &present);
+    }
+    Ok(plan)
 }
 
 /// Applies changes until the ensemble's subtree matches the backup.
@@ -195,6 +212,9 @@ fn format_change_counts(plan: &RestorePlan) -> String {
     let mut text = format!("{create} to create, {change} to change, {delete} to delete");
     if plan.lost_ephemerals > 0 {
         text += &format!("; {} ephemeral nodes cannot be restored", plan.lost_ephemerals);
+    }
+    for root in &plan.skipped_roots {
+        text += &format!("; {root} holds the outcomes of transactions, and is skipped");
     }
     if plan.kept_ephemerals > 0 {
         text += &format!("; {} existing ephemeral nodes are kept", plan.kept_ephemerals);

@@ -1,10 +1,12 @@
 //! `backup --keep`: names backups after their time, and removes the oldest.
 //!
-//! Names use the time and not the zxid, because zxids go back after a restore. Only files with
-//! exactly such a name are ever removed, so the directory may also hold other files.
+//! The name of a backup that a quorum has confirmed also has the ensemble's identity and the zxid.
+//! Those two decide which backups it replaces. Other sources may be stale or have lost their data,
+//! so their contents are compared. Only files with exactly such names are ever removed.
 
 use crate::backup::snapshot::{TreeSnapshot, load};
 use anyhow::{Context, Result, bail, ensure};
+use base::Zxid;
 use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::tz::Offset;
@@ -19,6 +21,8 @@ pub(crate) struct Retention {
     pub(crate) path: PathBuf,
     /// The existing backups, sorted by time.
     existing: Vec<PathBuf>,
+    /// The confirmed backups, with their identities and zxids. They are not in `existing`.
+    confirmed: Vec<(u64, Zxid, PathBuf)>,
     keep: NonZeroUsize,
     _lock: File,
 }
@@ -48,7 +52,31 @@ impl Retention {
         }
         existing.sort();
         let path = dir.join(Timestamp::now().strftime(FILE_NAME_FORMAT).to_string());
-        Ok(Retention { path, existing, keep, _lock: lock })
+        let files =
+            fs::read_dir(dir)?.flatten().map(|entry| entry.path()).filter(|it| it.is_file());
+        let mut confirmed = Vec::from_iter(files.filter_map(parse_confirmed));
+        confirmed.sort();
+        Ok(Retention { path, existing, confirmed, keep, _lock: lock })
+    }
+
+    /// Finds the backups that a confirmed state may replace, and returns the path for its own.
+    pub(crate) fn select_predecessors(&mut self, state: &TreeSnapshot, identity: u64) -> PathBuf {
+        let all = self.existing.len() + self.confirmed.len();
+        let is_earlier = |it: &&(u64, Zxid, PathBuf)| it.0 == identity && it.1 <= state.zxid;
+        let earlier =
+            Vec::from_iter(self.confirmed.iter().filter(is_earlier).map(|it| it.2.clone()));
+        // Backups without an identity are from before the job used --local.
+        if earlier.len() < self.confirmed.len() || self.check_successor(state, true).is_err() {
+            self.existing.clear();
+        }
+        self.existing.extend(earlier);
+        if let others @ 1.. = all - self.existing.len() {
+            eprintln!(
+                "quorate: {others} backups may be of another ensemble: they stay until you remove them"
+            );
+        }
+        let time = self.path.file_stem().unwrap_or_default().display();
+        self.path.with_file_name(format!("{time}-{identity:016x}-{:x}.gz", state.zxid.0))
     }
 
     /// Checks that `state` is a successor of the newest readable backup. A server that has lost its
@@ -110,13 +138,22 @@ fn compare_with_newest(
     Ok(())
 }
 
+/// The identity and the zxid in the name of a confirmed backup.
+fn parse_confirmed(path: PathBuf) -> Option<(u64, Zxid, PathBuf)> {
+    let mut parts = path.file_name()?.to_str()?.strip_suffix(".gz")?.rsplitn(3, '-');
+    let zxid = i64::from_str_radix(parts.next()?, 16).ok()?;
+    let identity = u64::from_str_radix(parts.next().filter(|it| it.len() == 16)?, 16).ok()?;
+    backup_time(format!("{}.gz", parts.next()?).as_ref())?;
+    Some((identity, Zxid(zxid), path))
+}
+
 /// The time in the name of a backup; `None` for any other file.
 fn backup_time(path: &Path) -> Option<Timestamp> {
     let time = DateTime::strptime(FILE_NAME_FORMAT, path.file_name()?.as_encoded_bytes()).ok()?;
     Offset::UTC.to_timestamp(time).ok()
 }
 
-/// The zxid alone does not decide: it goes back in a restore, and later writes need backups too.
+/// The zxid alone does not decide: it goes back if ZooKeeper's tools restore a backup.
 fn is_older(state: &TreeSnapshot, backup: &TreeSnapshot, path: &Path) -> bool {
     // The job's clock may have been behind the leader's, which sets the mtimes.
     let written = backup_time(path).map_or(0, Timestamp::as_millisecond);

@@ -159,7 +159,15 @@ pub(crate) fn load(path: &Path, begun: Option<Zxid>) -> Result<TreeSnapshot> {
 /// files.
 fn reword_corruption_error(error: Error) -> anyhow::Error {
     if let Error::Corrupt { path, offset, damage, .. } = error {
-        return anyhow!("{}: damaged or truncated: {damage} at byte {offset}", path.display());
+        let advice = if offset == 0 {
+            "; if it is an archive of a data directory, unpack it, and run `quorate backup --from-data`"
+        } else {
+            ""
+        };
+        return anyhow!(
+            "{}: damaged or truncated: {damage} at byte {offset}{advice}",
+            path.display()
+        );
     }
     error.into()
 }
@@ -205,6 +213,11 @@ impl BackupDestination {
         let workshop = tempfile::Builder::new().prefix(UNFINISHED_PREFIX).tempdir_in(dir);
         let temp_dir = workshop.with_context(|| dir.display().to_string())?;
         Ok(BackupDestination { temp_dir, dir: dir.to_owned(), name })
+    }
+
+    /// Chooses another name in the same directory.
+    pub(crate) fn rename(&mut self, path: PathBuf) {
+        self.name = Some(path);
     }
 
     /// A directory for temporary files that are needed only until the backup is written.

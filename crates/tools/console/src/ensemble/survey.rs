@@ -24,6 +24,24 @@ pub enum StatusPorts {
 impl StatusPorts {
     /// The state of the ensemble. It contains no link test from before this call.
     pub async fn poll_status(&self) -> EnsembleStatus {
+        EnsembleStatus::of(&self.poll().await, unix_millis())
+    }
+
+    /// The same for a list in which some addresses are guesses. An address is dropped if it does not
+    /// respond, or leads to the same server as an earlier one.
+    pub async fn poll_running(&self) -> EnsembleStatus {
+        let (mut state, mut seen) = (self.poll().await, std::collections::BTreeSet::new());
+        if state.members.iter().any(|it| it.current_report().is_some()) {
+            state.members.retain(|member| {
+                member
+                    .current_report()
+                    .is_some_and(|it| seen.insert((it.status.id, it.status.server_lines.clone())))
+            });
+        }
+        EnsembleStatus::of(&state, unix_millis())
+    }
+
+    async fn poll(&self) -> MonitorState {
         let (monitor, started) = (EnsembleMonitor::default(), Instant::now());
         // The tests that the first request starts then pass the age limit in the second, even if
         // the second request is slower.
@@ -42,7 +60,7 @@ impl StatusPorts {
                 let _ = client.close().await; // otherwise the session expires
             }
             if lock(&monitor.0).has_all_link_tests() || age_max > TESTS_TIME_MAX {
-                return EnsembleStatus::of(&lock(&monitor.0), unix_millis());
+                return std::mem::take(&mut lock(&monitor.0));
             }
             sleep(LINK_POLL_INTERVAL).await;
         }

@@ -8,6 +8,7 @@
 mod advice;
 mod election;
 mod links;
+mod next_step;
 mod roster;
 mod status;
 #[cfg(test)]
@@ -64,10 +65,12 @@ impl HealthAssessment {
         problems.extend(state.members.iter().filter_map(differing_settings_warning));
         problems.extend(state.members.iter().flat_map(alarm_messages));
         problems.extend(state.members.iter().flat_map(refusal_messages));
+        problems.extend(state.members.iter().filter_map(multicast_warning));
         problems.extend(transfers.into_values());
         let (health, summary) = summarize_health(&members, &self.roster, &problems);
         let elections = state.elections.values().rev().cloned().collect();
-        let hints = operator_hints(state, &self.roster);
+        let mut hints = operator_hints(state, &self.roster);
+        hints.extend(self.next_step(state).filter(|_| health == Health::Down));
         Overview { now, health, summary, problems, hints, members, elections }
     }
 
@@ -150,6 +153,8 @@ fn not_serving_reason(report: &MemberPollReport) -> Option<String> {
     } else if status.refusals.iter().any(|it| it.reason == PeerRefusal::TWO_HISTORIES) {
         // Neither an election nor catching up would help.
         return Some("the members have two histories, and an operator must choose".to_owned());
+    } else if status.is_empty && report.role() == Role::NotServing {
+        return Some("it has no data".to_owned());
     } else if matches!(report.role(), Role::NotServing | Role::ReadOnly) {
         parts.push(match status.phase.as_deref() {
             Some("looking") => "it is looking for a leader".to_owned(),
@@ -190,6 +195,15 @@ fn summarize_health(
             return (Health::Unknown, "Unknown: several members claim to lead".to_owned());
         }
         () if count(&[Role::Standalone]) > 0 => "a standalone server".to_owned(),
+        // Only a leader knows whether the other members are in sync.
+        () if status.has_leader
+            && count(&[Role::Leader]) == 0
+            && count(&[Role::NotPolled]) > 0
+            && problems.is_empty() =>
+        {
+            let text = "Serving: the ensemble has a quorum, but its leader was not asked";
+            return (Health::Degraded, text.to_owned());
+        }
         () if status.has_leader => voters,
         () if count(&[Role::NotServing, Role::ReadOnly]) == 0 => {
             return (Health::Unknown, "Unknown: no member responds".to_owned());
@@ -266,6 +280,17 @@ fn differing_settings_warning(polled: &PolledMember) -> Option<String> {
     let settings =
         Some(&polled.current_report()?.status.differing_settings).filter(|it| !it.is_empty())?;
     Some(format!("Member {} differs from others in {}", polled.name(), join_list(settings)))
+}
+
+fn multicast_warning(polled: &PolledMember) -> Option<String> {
+    let status = &polled.current_report()?.status;
+    let peers =
+        status.multicast_unreachable.iter().filter(|id| !status.udp_unreachable.contains(id));
+    let peers = Some(join_list(peers)).filter(|it| !it.is_empty())?;
+    Some(format!(
+        "Multicast from member {} does not reach {peers}, so it sends unicast copies",
+        polled.name()
+    ))
 }
 
 fn alarm_messages(polled: &PolledMember) -> impl Iterator<Item = String> {

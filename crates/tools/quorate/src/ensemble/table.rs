@@ -26,12 +26,13 @@ pub(super) fn format_status(status: &EnsembleStatus) -> String {
 fn member_row(member: &MemberState) -> Vec<String> {
     let known = |value: &Option<String>| value.clone().unwrap_or_else(|| "-".to_owned());
     let word = |value: bool| if value { "yes" } else { "no" };
+    let is_unknown = member.state == "not_polled" && !member.in_sync;
     let is_voter = !matches!(member.state, "observer" | "standalone");
     vec![
         known(&member.id.map(|id| id.to_string())),
         known(&member.address),
         member.state.replace('_', " "),
-        if is_voter { word(member.in_sync) } else { "-" }.to_owned(),
+        if is_voter && !is_unknown { word(member.in_sync) } else { "-" }.to_owned(),
         known(&member.version),
         known(&member.engine),
         known(&member.zxid),

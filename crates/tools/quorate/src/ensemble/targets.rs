@@ -4,7 +4,7 @@ use crate::config_sources;
 use clap::Args;
 use config::{Config, HttpTlsMode, TlsMode};
 use console::{EnsembleEndpoints, EnsembleStatus, StatusPorts};
-use quorate_client::Properties;
+use quorate_client::{Client, Properties, Reconfig};
 use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -36,40 +36,74 @@ pub(super) struct MemberAddressFlags {
 pub(super) struct EnsembleStatusClient {
     ports: StatusPorts,
     runtime: Runtime,
+    properties: Properties,
     /// The id of the member whose `zoo.cfg` was read.
     pub(super) own_id: Option<i64>,
 }
 
-type CliResult<T> = Result<T, Box<dyn Error>>;
+pub(super) type CliResult<T> = Result<T, Box<dyn Error>>;
 
 impl EnsembleStatusClient {
     pub(super) fn status(&self) -> EnsembleStatus {
         self.runtime.block_on(self.ports.poll_status())
     }
+
+    pub(super) fn status_of_running(&self) -> EnsembleStatus {
+        self.runtime.block_on(self.ports.poll_running())
+    }
+
+    /// Sends a reconfiguration to a voter that is in sync. The inner result is the ensemble's.
+    pub(super) fn reconfigure(
+        &self,
+        status: &EnsembleStatus,
+        auth_file: Option<&Path>,
+        change: Reconfig,
+    ) -> CliResult<Result<(), quorate_client::Error>> {
+        if matches!(self.ports, StatusPorts::Admin(_)) {
+            return Err("A reconfiguration needs the client ports: pass --server.".into());
+        }
+        let hosts =
+            status.members.iter().filter(|it| it.in_sync).filter_map(|it| it.address.clone());
+        let mut builder =
+            Client::builder(&Vec::from_iter(hosts).join(",")).properties(&self.properties);
+        for (scheme, credentials) in auth_file.map_or(Ok(Vec::new()), commands::read_identities)? {
+            builder = builder.auth(&scheme, credentials);
+        }
+        Ok(self.runtime.block_on(async {
+            let client = builder.connect().await?;
+            let outcome = client.reconfig(change).await;
+            let _ = client.close().await; // otherwise the session expires
+            outcome.map(drop)
+        }))
+    }
 }
 
 impl MemberAddressFlags {
-    pub(super) fn status_client(&self) -> CliResult<EnsembleStatusClient> {
+    /// `more` are servers to ask besides those that the flags name, unless these name admin servers.
+    pub(super) fn status_client(&self, more: &[ServerSpec]) -> CliResult<EnsembleStatusClient> {
         let usual =
             || Some(Path::new(&config_sources::env_variable("ZOO_CONF_DIR")?).join("zoo.cfg"));
         let (ports, own_id) = match (&self.server, self.config.clone().or_else(usual)) {
             _ if !self.admin.is_empty() => (admin_ports(&self.admin, &self.http, None)?, None),
-            (Some(hosts), _) => (self.client_ports(hosts)?, None),
-            (None, None) => (self.client_ports("127.0.0.1:2181")?, None),
+            (Some(hosts), _) => (self.client_ports(hosts, more)?, None),
+            (None, None) => (self.client_ports("127.0.0.1:2181", more)?, None),
             (None, Some(file)) => {
                 let config = config_sources::load_config(&file)?;
-                (self.ports_from_config(&config)?, config.ensemble.map(|it| it.me.0.cast_signed()))
+                (
+                    self.ports_from_config(&config, more)?,
+                    config.ensemble.map(|it| it.me.0.cast_signed()),
+                )
             }
         };
         let runtime = Builder::new_current_thread().enable_all().build()?;
-        Ok(EnsembleStatusClient { ports, runtime, own_id })
+        Ok(EnsembleStatusClient { ports, runtime, own_id, properties: self.properties()? })
     }
 
     /// Assumes that the other members use the same ports as this one, unless the server lines name
     /// their client ports.
-    fn ports_from_config(&self, config: &Config) -> CliResult<StatusPorts> {
+    fn ports_from_config(&self, config: &Config, more: &[ServerSpec]) -> CliResult<StatusPorts> {
         let ensemble = config.ensemble.as_ref().ok_or("this server is not part of an ensemble")?;
-        let servers = ensemble.committed.servers();
+        let servers = ensemble.committed.servers().chain(more);
         let host = |server: &ServerSpec| server.addresses()[0].host.clone();
         let is_tls = self.client_configuration.is_some();
         let has_words = config.words.allow("qsts") && config.listen.tls_mode != TlsMode::Tls;
@@ -81,22 +115,33 @@ impl MemberAddressFlags {
             return admin_ports(&Vec::from_iter(servers.map(url)), &flags, tls);
         }
         let own = config.tls.listen.as_ref().filter(|_| is_tls).unwrap_or(&config.listen);
-        let address = |server: &ServerSpec| match server
-            .secure_client()
-            .filter(|_| is_tls)
-            .or(server.client())
-        {
-            Some(client) if !client.is_wildcard() => client.to_string(),
-            client => {
-                Address::new(&host(server), client.map_or(own.port, |it| it.port)).to_string()
-            }
-        };
-        self.client_ports(&Vec::from_iter(servers.map(address)).join(","))
+        let addresses = servers.map(|server| self.client_address(server, own.port));
+        self.client_ports(&Vec::from_iter(addresses).join(","), &[])
     }
 
-    fn client_ports(&self, hosts: &str) -> CliResult<StatusPorts> {
+    fn client_address(&self, server: &ServerSpec, usual_port: u16) -> String {
+        let is_tls = self.client_configuration.is_some();
+        match server.secure_client().filter(|_| is_tls).or(server.client()) {
+            Some(client) if !client.is_wildcard() => client.to_string(),
+            client => {
+                Address::new(&server.addresses()[0].host, client.map_or(usual_port, |it| it.port))
+                    .to_string()
+            }
+        }
+    }
+
+    fn properties(&self) -> CliResult<Properties> {
         let properties = self.client_configuration.as_deref().map(Properties::read).transpose()?;
-        let endpoints = EnsembleEndpoints::new(hosts, &properties.unwrap_or_default());
+        Ok(properties.unwrap_or_default())
+    }
+
+    fn client_ports(&self, hosts: &str, more: &[ServerSpec]) -> CliResult<StatusPorts> {
+        let (hosts, chroot) = hosts.split_at(hosts.find('/').unwrap_or(hosts.len()));
+        let port = hosts.rsplit(':').next().and_then(|port| port.parse().ok()).unwrap_or(2181);
+        let more = more.iter().filter(|it| !config::member_change::has_wildcard(it));
+        let more = String::from_iter(more.map(|it| format!(",{}", self.client_address(it, port))));
+        let endpoints =
+            EnsembleEndpoints::new(&format!("{hosts}{more}{chroot}"), &self.properties()?);
         Ok(StatusPorts::Client(Box::new(endpoints.map_err(|error| format!("--server: {error}"))?)))
     }
 }

@@ -104,6 +104,10 @@ impl ServerView {
             max_file_descriptor_count: max,
             client_cert_expiry_timestamp_seconds: client_expiry,
             quorum_cert_expiry_timestamp_seconds: quorum_expiry,
+            last_backup_timestamp_seconds: Some(
+                self.service.published.last_backup.load(std::sync::atomic::Ordering::Relaxed),
+            )
+            .filter(|at| *at > 0),
             // Clients can set any number of quotas, on any paths.
             quotas: (tree.quotas().take(metrics::KEYS_MAX).map(|quota| quota_gauges(&quota)))
                 .filter(|quota| quota.namespace.len() <= metrics::KEY_BYTES_MAX)

@@ -6,7 +6,9 @@ use crate::process::sync::lock;
 use base::{NodeId, SessionId};
 use four_letter_words::{MemberStatus, ServerDataSource, ServerMode, WatchListEntry};
 use node::PeerState;
+use std::sync::atomic::Ordering;
 use storage::Disk;
+use totem::replica::UdpPath;
 
 impl ServerView {
     pub(super) fn own_status(&self) -> MemberStatus {
@@ -54,7 +56,20 @@ impl ServerView {
         let leads = status.serving && status.role == PeerState::Leading;
         let links =
             self.service.prober.poll_results(id(&ensemble.me), ensemble.engine.kind, status);
+        let details = &role_status.details;
+        let unreachable = |path| {
+            details.broken_udp_paths.iter().filter(|it| it.1 == path).map(|it| id(&it.0)).collect()
+        };
         MemberStatus {
+            server_lines: details.server_lines.as_ref().map(ToString::to_string),
+            is_reconfig_enabled: self.config().features.reconfig,
+            is_empty: !details.has_data,
+            awaits_init: !details.has_data
+                && role_status.ensemble_id_hex().is_none()
+                && ensemble.engine.bootstrap == config::BootstrapPolicy::Never
+                && !self.service.published.is_initialized.load(Ordering::Relaxed),
+            udp_unreachable: unreachable(UdpPath::Unicast),
+            multicast_unreachable: unreachable(UdpPath::Multicast),
             id: Some(id(&ensemble.me)),
             links: Some(links),
             engine: Some(ensemble.engine.kind.name().to_owned()),

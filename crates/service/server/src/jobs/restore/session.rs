@@ -85,6 +85,27 @@ impl InternalSession {
         )
     }
 
+    /// Returns once this member has applied every write that was acknowledged before the call.
+    pub(crate) fn catch_up_with_quorum(
+        state: &Arc<SharedServerState>,
+        operator: &OperatorIdentity,
+    ) -> Result<(), SessionLost> {
+        let mut session =
+            InternalSession::resume(state, operator, SessionId::NONE)?.ok_or(SessionLost)?;
+        // Opening the session is not enough, because it may be a local one.
+        let (mut level, mut read) = (Vec::new(), Vec::new());
+        RequestHeader { xid: xid::AUTH, op: OpCode::Auth.number() }.encode(&mut level);
+        jute::put_int(&mut level, 0);
+        jute::put_string(&mut level, "reads");
+        jute::put_buffer(&mut level, Some(b"linearizable"));
+        wire::PathWatchRequest { path: "/".into(), watch: false }.encode(&mut read);
+        session.feed_frame(&level)?;
+        session.send(OpCode::Exists, &read)?;
+        let (error, _) = session.next_response()?;
+        session.close();
+        if error == 0 { Ok(()) } else { Err(SessionLost) }
+    }
+
     /// Resumes the session `id`, or opens a new one; `None` if the server refuses that.
     fn open_or_resume(
         state: &Arc<SharedServerState>,

@@ -36,7 +36,7 @@ pub(super) fn lease_config(ensemble: &EnsembleConfig) -> Option<LeaseConfig> {
 }
 
 /// The settings that should be the same on all members, as `name=value`.
-pub(super) fn shared_settings(settings: &Settings, ensemble: &EnsembleConfig) -> Vec<String> {
+pub(crate) fn shared_settings(settings: &Settings, ensemble: &EnsembleConfig) -> Vec<String> {
     let or_none =
         |value: Option<u32>| value.map_or_else(|| "none".to_owned(), |value| value.to_string());
     let engine = &ensemble.engine;

@@ -2,6 +2,7 @@
 
 use super::{FIRST, LATER, config, is_refused, play, run, see, starts_from, try_run};
 use anyhow::{Context, Result, ensure};
+use e2e::operator::copy_directory;
 use e2e::servers::{Config, Server, ServerKind};
 use std::path::{Path, PathBuf};
 
@@ -88,7 +89,7 @@ fn retention_refuses_another_job_and_an_old_snapshot() -> Result<()> {
     let [file, old] = ["file", "old"].map(|name| format!("{to}/{name}"));
     play(server.address(), FIRST)?;
     run("backup", &[&file, &source], "")?;
-    run("restore", &[&file, "--data-dir", &old], "")?;
+    copy_directory(&server.data_directory(), old.as_ref())?;
     play(server.address(), LATER)?;
     run("backup", &[&to, "--keep=1", &source], "")?;
     // A backup that is dated in the future does not hide the previous one.
@@ -122,7 +123,7 @@ fn retention_protects_a_backup_with_a_wrong_date() -> Result<()> {
     let stale = [&to, "--keep=1", "--from-data", &old, "--log-dir", &old];
     play(server.address(), FIRST)?;
     run("backup", &[&dated(2001), &source], "")?;
-    run("restore", &[&dated(2001), "--data-dir", &old], "")?;
+    copy_directory(&server.data_directory(), old.as_ref())?;
     play(server.address(), "create /later\n")?;
     for misdated in [dated(2002), dated(2999)] {
         run("backup", &[&misdated, &source], "")?;
@@ -182,5 +183,25 @@ fn retention_replaces_a_backup_of_the_same_subtree() -> Result<()> {
         run("backup", &[&to, "--keep=1", &source, "--path=/app"], "")?;
     }
     ensure!(scratch.path().read_dir()?.count() == 1);
+    Ok(())
+}
+
+#[test]
+fn a_standalone_server_keeps_the_backups_from_before_a_loss() -> Result<()> {
+    let (mut server, scratch) =
+        (Server::start(ServerKind::QUORATE, config())?, tempfile::tempdir()?);
+    let source = format!("--local={}", server.data_directory().display());
+    for (script, is_lost, kept) in
+        [(FIRST, false, 1), (LATER, true, 1), ("create /new\n", false, 2)]
+    {
+        play(server.address(), script)?;
+        run("backup", &[&scratch.path().to_string_lossy(), "--keep=1", &source], "")?;
+        assert_eq!(scratch.path().read_dir()?.count(), kept);
+        server.stop()?;
+        if is_lost {
+            std::fs::remove_dir_all(server.data_directory().join("version-2"))?;
+        }
+        server.start_again()?;
+    }
     Ok(())
 }

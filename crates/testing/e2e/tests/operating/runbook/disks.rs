@@ -30,7 +30,7 @@ on_each_engine!(
 
 /// With their sessions, these are more entries than `commitLogCount=500` keeps in memory.
 const WRITES_BEYOND_THE_LOG: usize = 250;
-const NO_QUORUM: &str = "see \"Recover from a lost quorum\" in docs/operating/ensembles.md";
+const NO_QUORUM: &str = "see \"Recover from a lost quorum\" in docs/operating/runbook.md";
 
 fn emptied_members_get_their_votes_back(kind: &ServerKind) -> Result<()> {
     let mut ensemble = three(kind)?;
@@ -428,6 +428,7 @@ fn a_member_of_another_ensemble_is_refused(kind: &ServerKind) -> Result<()> {
 
 fn recover(ensemble: &Ensemble, n: usize, flags: &[&str]) -> Result<Output> {
     let mut command = quorate_command("recover")?;
+    command.arg("--no-wait");
     Ok(command.arg(ensemble.write_config(n)?).args(flags).stdin(Stdio::null()).output()?)
 }
 

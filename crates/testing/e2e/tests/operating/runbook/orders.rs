@@ -220,8 +220,10 @@ fn recover(kind: &ServerKind, [survivor, second, third]: [usize; 3]) -> Result<(
     } else {
         ensemble.add_config_line(survivor, &format!("engine={kind}"));
     }
-    let done =
-        quorate_command("recover")?.arg(ensemble.write_config(survivor)?).arg("--yes").output()?;
+    let done = quorate_command("recover")?
+        .arg(ensemble.write_config(survivor)?)
+        .args(["--yes", "--no-wait"])
+        .output()?;
     ensure!(done.status.success(), "{done:?}");
     ensemble.start(survivor)?;
     for n in [second, third] {

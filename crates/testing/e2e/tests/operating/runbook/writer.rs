@@ -15,8 +15,17 @@ pub(super) struct CheckedWriter {
 
 impl CheckedWriter {
     pub(super) fn start(ensemble: &Ensemble) -> CheckedWriter {
+        CheckedWriter::on(ensemble.addresses())
+    }
+
+    /// Also tries the members that start later.
+    pub(super) fn on_all_hosts(ensemble: &Ensemble) -> CheckedWriter {
+        CheckedWriter::on((0..ensemble.size()).map(|n| ensemble.address(n)).collect())
+    }
+
+    fn on(addresses: Vec<std::net::SocketAddr>) -> CheckedWriter {
         let acknowledged = Arc::<Mutex<Vec<String>>>::default();
-        let (addresses, list) = (ensemble.addresses(), Arc::downgrade(&acknowledged));
+        let list = Arc::downgrade(&acknowledged);
         thread::spawn(move || {
             for (number, address) in addresses.iter().cycle().enumerate() {
                 let path = format!("/w{number}");

@@ -104,11 +104,19 @@ fn one_way_state(
     let Some(report) = status.report_of(state, from) else {
         return OneWayLinkState::Untested(format!("member {from} has not reported its links"));
     };
+    if report.status.udp_unreachable.contains(&to) {
+        let check = "check the firewall and quorate.totem.keyFile";
+        return OneWayLinkState::Fails(format!("UDP from {from} does not reach {to} ({check})"));
+    }
     let Some(tests) = &report.status.links else {
         return OneWayLinkState::Untested(format!("member {from} {}", why_untested(report)));
     };
     let Some(test) = tests.iter().find(|test| test.to == to) else {
-        return OneWayLinkState::Pending;
+        let lines = report.status.membership.as_deref().and_then(super::roster::parse_membership);
+        return match lines.is_some_and(|it| it.server(to).is_none()) {
+            true => OneWayLinkState::Untested(format!("member {from} does not list {to} yet")),
+            false => OneWayLinkState::Pending,
+        };
     };
     let Some(error) = &test.error else { return OneWayLinkState::Works };
     // Only a member that does not know the test may close the connection. Otherwise a proxy did.

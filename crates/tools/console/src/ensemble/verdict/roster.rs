@@ -109,6 +109,9 @@ impl QuorumStatus {
 
     /// Whether these voters can both elect a leader and commit.
     pub(super) fn is_quorum(&self, voters: &BTreeSet<i64>) -> Option<bool> {
+        // A leader that remains counts by its own configuration, whatever the others' files say.
+        let keeps_leader =
+            self.engine == "zab" && self.leader.is_some_and(|it| voters.contains(&it));
         let membership = self.membership.as_ref()?;
         let is_quorum = |membership: &Membership| {
             if self.write_quorums.is_empty() {
@@ -118,7 +121,7 @@ impl QuorumStatus {
             let count = voters.iter().filter(|id| membership.is_voter(**id)).count();
             self.write_quorums.iter().all(|writers| count >= *writers && count + writers > all)
         };
-        Some(is_quorum(membership) && self.rivals.iter().all(is_quorum))
+        Some(is_quorum(membership) && (keeps_leader || self.rivals.iter().all(is_quorum)))
     }
 
     /// Why a majority of the voters may not be a quorum.
@@ -136,9 +139,10 @@ impl QuorumStatus {
         self.membership.as_ref()?.has_groups().then(|| "Groups and weights apply".to_owned())
     }
 
-    /// The ids of all voters and observers, in ascending order.
+    /// The ids of all voters and observers, including those that only some files list, in ascending order.
     pub(super) fn member_ids(&self) -> Vec<i64> {
-        self.membership.iter().flat_map(Membership::servers).map(|it| it.id()).collect()
+        let all = self.membership.iter().chain(&self.rivals).flat_map(Membership::servers);
+        all.map(|it| it.id()).collect::<BTreeSet<i64>>().into_iter().collect()
     }
 
     pub(super) fn are_ids_certain(&self) -> bool {
@@ -186,14 +190,19 @@ impl AddressIdMapping {
     }
 }
 
-fn parse_membership(text: &str) -> Option<Membership> {
+pub(super) fn parse_membership(text: &str) -> Option<Membership> {
     Membership::parse(text, &PERMISSIVE_RULES).ok().filter(|it| it.voters().count() > 0)
 }
 
 /// The leader's configuration, or else the newest that any member has reported.
 fn latest_membership(state: &MonitorState) -> Option<Membership> {
     let reported = state.members.iter().filter_map(|member| {
-        let membership = parse_membership(member.last.as_ref()?.1.status.membership.as_deref()?)?;
+        let status = &member.last.as_ref()?.1.status;
+        // A restarted Totem member shows the voters of its snapshot until it has a quorum.
+        let is_outdated = status.role.is_none() && status.engine.as_deref() == Some("totem");
+        let lines =
+            status.server_lines.as_ref().filter(|_| is_outdated).or(status.membership.as_ref());
+        let membership = parse_membership(lines?)?;
         Some(((member.role() == Role::Leader, membership.version()), membership))
     });
     let newest = reported.max_by_key(|(rank, _)| *rank).map(|(_, membership)| membership);

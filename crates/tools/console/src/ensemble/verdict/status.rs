@@ -21,8 +21,13 @@ pub struct EnsembleStatus {
     pub links: Vec<MemberLink>,
     /// Everything that needs attention.
     pub problems: Vec<String>,
-    /// Advice on settings that would give more data.
+    /// Advice on settings that would give more data, and then `next_step`.
     pub hints: Vec<String>,
+    /// Without a quorum: the cause, and what to do.
+    pub next_step: Option<String>,
+    /// The responses of the members.
+    #[serde(skip)]
+    pub reports: Vec<four_letter_words::MemberStatus>,
 }
 
 /// The state of one member. A value is `None` if it is unknown.
@@ -91,6 +96,12 @@ impl EnsembleStatus {
             links: assessment.links.all().cloned().collect(),
             problems: overview.problems,
             hints: overview.hints,
+            next_step: assessment.next_step(state).filter(|_| overview.health == Health::Down),
+            reports: state
+                .members
+                .iter()
+                .filter_map(|it| Some(it.current_report()?.status.clone()))
+                .collect(),
         }
     }
 }

@@ -1,0 +1,118 @@
+//! The control socket in the data directory, for `quorate backup --local` and `quorate ensemble
+//! reload`. Only the server's own user and root may use it, who can read the files anyway.
+//!
+//! A connection carries one request, which is a line. The response is a line that begins with `ok`,
+//! or `error` and a text.
+//!
+//! | request | response |
+//! |---|---|
+//! | `backup` | `ok ZXID BYTES IDENTITY` in hexadecimal, and a snapshot; the identity may be empty |
+//! | `stored`, after `backup` | `ok`, once the time of the backup is recorded |
+//! | `reload` | `ok`, and the server lines, separated by spaces |
+
+use crate::admin::handle::{STOPPED_MESSAGE, ServerHandle};
+use crate::jobs::{backup, reload};
+use config::Config;
+use std::fs::{self, Permissions};
+use std::io::{self, BufRead, BufReader, Read, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::net::{UnixListener, UnixStream};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::runtime::Handle;
+
+/// Reads the server's configuration again, from the sources with which it has started.
+pub type ConfigLoader = Arc<dyn Fn() -> Result<Config, String> + Send + Sync>;
+
+/// The socket's file, which is removed on drop.
+pub(crate) struct ControlSocket(PathBuf);
+
+impl ControlSocket {
+    /// Serves requests until the runtime ends. The caller must hold the directory's lock.
+    pub(crate) fn open(
+        server: ServerHandle,
+        runtime: &Handle,
+        loader: ConfigLoader,
+    ) -> io::Result<ControlSocket> {
+        let state = server.0.upgrade().ok_or(io::ErrorKind::NotConnected)?;
+        backup::load_last_backup(&state);
+        let dir = &state.settings.config.storage.data_dir;
+        let socket = ControlSocket(dir.join(sockets::CONTROL_SOCKET));
+        let _ = fs::remove_file(&socket.0); // a killed process leaves it behind
+        let listener = sockets::at_control_socket(dir, |path| UnixListener::bind(path))?;
+        fs::set_permissions(&socket.0, Permissions::from_mode(0o600))?;
+        listener.set_nonblocking(true)?;
+        let _context = runtime.enter();
+        runtime.spawn(accept(tokio::net::UnixListener::from_std(listener)?, server, loader));
+        Ok(socket)
+    }
+}
+
+impl Drop for ControlSocket {
+    fn drop(&mut self) {
+        let _ = fs::remove_file(&self.0); // the next start removes it otherwise
+    }
+}
+
+async fn accept(listener: tokio::net::UnixListener, server: ServerHandle, loader: ConfigLoader) {
+    let users = [0, rustix::process::geteuid().as_raw()];
+    loop {
+        let Ok((stream, _)) = listener.accept().await else {
+            tokio::time::sleep(ACCEPT_RETRY).await;
+            continue;
+        };
+        // The file's mode is not enough: it is set after the bind, and Kubernetes may widen it.
+        if stream.peer_cred().is_ok_and(|peer| users.contains(&peer.uid())) {
+            let (server, loader) = (server.clone(), Arc::clone(&loader));
+            tokio::task::spawn_blocking(move || {
+                if let Err(error) = stream.into_std().and_then(|it| serve(&it, &server, &loader)) {
+                    tracing::info!(%error, "a command has left the control socket");
+                }
+            });
+        }
+    }
+}
+
+fn serve(mut stream: &UnixStream, server: &ServerHandle, loader: &ConfigLoader) -> io::Result<()> {
+    stream.set_nonblocking(false)?;
+    stream.set_read_timeout(Some(IDLE_MAX))?;
+    stream.set_write_timeout(Some(IDLE_MAX))?;
+    let mut requests = BufReader::new(stream.take(REQUEST_BYTES_MAX)).lines();
+    let request = requests.next().transpose()?.unwrap_or_default();
+    let Some(state) = server.0.upgrade() else {
+        return writeln!(stream, "error {STOPPED_MESSAGE}");
+    };
+    let began = state.clock.wall().0 / 1000;
+    let outcome = match request.as_str() {
+        "backup" => backup::take_backup(&state),
+        "reload" => match loader().and_then(|it| reload::reload_server_lines(&state, it)) {
+            Ok(lines) => return writeln!(stream, "ok {lines}"),
+            Err(text) => Err(text),
+        },
+        _ => Err("this server does not know the request: upgrade it".to_owned()),
+    };
+    drop(state);
+    match outcome {
+        Err(text) => writeln!(stream, "error {text}"),
+        Ok((mut snapshot, identity)) => {
+            let identity = identity.unwrap_or_default();
+            writeln!(stream, "ok {:x} {:x} {identity}", snapshot.zxid.0, snapshot.len)?;
+            io::copy(&mut snapshot.file, &mut stream)?;
+            drop(snapshot);
+            if requests.next().transpose()?.as_deref() == Some("stored")
+                && let Some(state) = server.0.upgrade()
+            {
+                backup::record_backup(&state, began);
+                writeln!(stream, "ok")?;
+            }
+            Ok(())
+        }
+    }
+}
+
+const REQUEST_BYTES_MAX: u64 = 256;
+/// Enough to compress and verify a large backup.
+const IDLE_MAX: Duration = Duration::from_secs(3600);
+/// The pause after a failed accept, as when the process is out of file descriptors.
+const ACCEPT_RETRY: Duration = Duration::from_millis(200);

@@ -1,0 +1,48 @@
+//! Gives a running member the server lines of its edited configuration file.
+
+use crate::peers::other_members;
+use crate::service::SharedServerState;
+use crate::settings::Settings;
+use crate::settings::engine;
+use config::Config;
+use std::sync::Arc;
+
+/// Applies the server lines of `edited`, provided that the server could also start with it.
+/// Returns them, separated by spaces.
+///
+/// # Errors
+/// Why the member keeps its lines.
+pub(crate) fn reload_server_lines(
+    state: &Arc<SharedServerState>,
+    edited: Config,
+) -> Result<String, String> {
+    let config = &state.settings.config;
+    let running = config.ensemble.as_ref().ok_or("a standalone server needs a restart")?;
+    let edited = Settings::new(edited, String::new());
+    let ensemble = edited.config.ensemble.as_ref().ok_or(STANDALONE)?;
+    edited.member_config().map_err(|error| error.to_string())?;
+    let (own, before) = (ensemble.own_server(), running.own_server());
+    if ensemble.me != running.me
+        || own.addresses() != before.addresses()
+        || (own.client(), own.secure_client()) != (before.client(), before.secure_client())
+    {
+        return Err("this member's own id or addresses have changed: restart it".to_owned());
+    }
+    if ensemble.engine.kind != running.engine.kind
+        || edited.config.features.reconfig != config.features.reconfig
+    {
+        return Err("engine and reconfigEnabled change only in a restart".to_owned());
+    }
+    if running.is_diskless_observer() && ensemble.votes() {
+        return Err("this observer has no data on disk: restart it as a voter".to_owned());
+    }
+    let settings = engine::shared_settings(&state.settings, running);
+    state.with_driver(|driver| driver.reload_server_lines(&ensemble.committed, settings))?;
+    state.drive_until_idle();
+    other_members::save_server_lines(&edited.config);
+    tracing::info!(lines = ?ensemble.committed.file_text(), "reloaded the server lines");
+    Ok(ensemble.committed.file_text().replace('\n', " "))
+}
+
+const STANDALONE: &str = "the file now describes a standalone server, which would not start on \
+                          this data: add standaloneEnabled=false";

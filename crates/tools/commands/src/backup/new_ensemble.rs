@@ -1,0 +1,54 @@
+//! A backup on its way to becoming the first state of a new ensemble.
+
+use crate::backup::snapshot::{TreeSnapshot, node_count};
+use base::Zxid;
+use node::migration::RestoreOrigin;
+use tree::Tree;
+
+/// A verified backup.
+#[allow(missing_debug_implementations)]
+pub struct InitialState {
+    pub(super) snapshot: TreeSnapshot,
+    pub(super) keeps_transactions: bool,
+}
+
+impl InitialState {
+    /// The last transaction in the backup.
+    #[must_use]
+    pub fn zxid(&self) -> Zxid {
+        self.snapshot.zxid
+    }
+
+    /// A text that is equal on members that restore the same state.
+    #[must_use]
+    pub fn fingerprint(&self) -> String {
+        let TreeSnapshot { tree, zxid, .. } = &self.snapshot;
+        format!("{zxid} {} {} {}", tree.digest(), tree.node_count(), self.keeps_transactions)
+    }
+
+    /// Resets the distributed transactions. Returns what to tell the operator after the restore.
+    pub fn prepare(&mut self, origin: &RestoreOrigin) -> String {
+        let TreeSnapshot { tree, zxid, .. } = &mut self.snapshot;
+        let roots =
+            if self.keeps_transactions { Vec::new() } else { origin.reset_transactions(tree) };
+        let nodes = node_count(tree) - tree.ephemerals_count();
+        let mut text = format!(
+            "Restored {nodes} nodes, the state after {zxid}, without sessions. Zxids continue at {}.",
+            origin.first_zxid()
+        );
+        for root in roots {
+            text += &format!(
+                "\n{}: the outcomes of transactions are not restored, because later ones are lost. \
+                 Resolve the prepared branches that `quorate tx list` shows.",
+                root.escape_debug()
+            );
+        }
+        text
+    }
+
+    /// The tree to restore.
+    #[must_use]
+    pub fn into_tree(self) -> Tree {
+        self.snapshot.tree
+    }
+}

@@ -1,0 +1,139 @@
+//! Words the steps of `quorate ensemble change`, for operators and for scripts.
+
+use config::member_change::{EnsembleState, Step, is_elsewhere};
+use console::EnsembleStatus;
+use four_letter_words::escape_unprintable;
+use serde::Serialize;
+use wire::quorum::{Membership, ServerSpec};
+
+/// One step. This is a line of the output with `--json`.
+#[derive(Debug, PartialEq, Eq, Serialize)]
+pub(super) struct Instruction {
+    /// `start`, `reload`, `restart` and `stop` are for the operator. The others are `reconfigure`,
+    /// `wait`, `plan`, `blocked` and `done`.
+    action: &'static str,
+    member: Option<i64>,
+    message: String,
+    /// The server lines and other settings for the member's `zoo.cfg`.
+    lines: Vec<String>,
+}
+
+impl Instruction {
+    pub(super) fn new(action: &'static str, message: String) -> Instruction {
+        Instruction { action, member: None, message, lines: Vec::new() }
+    }
+
+    pub(super) fn print(&self, is_json: bool) {
+        if is_json {
+            return println!("{}", serde_json::json!(self));
+        }
+        self.message.lines().for_each(|line| println!("{}", escape_unprintable(line)));
+        self.lines.iter().for_each(|line| println!("  {}", escape_unprintable(line)));
+    }
+}
+
+pub(super) fn describe_step(
+    step: &Step,
+    state: &EnsembleState,
+    status: &EnsembleStatus,
+) -> Instruction {
+    let of = |id: i64, action, message| Instruction {
+        member: Some(id),
+        ..Instruction::new(action, message)
+    };
+    let member = |id: i64| status.members.iter().find(|it| it.id == Some(id));
+    match step {
+        Step::Done => Instruction::new("done", describe_result(state)),
+        Step::AwaitLeader => {
+            Instruction::new("wait", "Waiting for the leader to put the lines in force.".to_owned())
+        }
+        Step::AwaitMember(id) => {
+            let refusal = member(*id).and_then(|it| it.refusals.first());
+            let cause =
+                refusal.map(|it| format!(" It is refused: {}", it.message)).unwrap_or_default();
+            of(*id, "wait", format!("Waiting for member {id} to catch up.{cause}"))
+        }
+        Step::Start(id, lines) => {
+            let message = format!(
+                "Next: start member {id} with these lines. A new host needs only its myid file."
+            );
+            let mut lines = settings(lines, status);
+            lines.push("quorate.bootstrap=never".to_owned());
+            Instruction { lines, ..of(*id, "start", message) }
+        }
+        Step::Reload(id, lines) => {
+            let is_ready = state.running.iter().any(|it| it.id == *id && it.is_ready);
+            let (action, how) = if is_ready {
+                ("reload", "run `quorate ensemble reload ZOO_CFG`")
+            } else {
+                ("restart", "restart it")
+            };
+            let message =
+                format!("Next: on member {id}, replace the server lines with these, and {how}.");
+            Instruction { lines: settings(lines, status), ..of(*id, action, message) }
+        }
+        Step::Stop(id) => {
+            let mut message =
+                format!("Next: stop member {id} on its old host, and disable its service there.");
+            if state.members.is_voter(*id) {
+                message +=
+                    "\nIt counts as a failed voter until the change is done, so continue soon.";
+            }
+            of(*id, "stop", message)
+        }
+        Step::Add(server) => {
+            of(server.id(), "reconfigure", format!("reconfig -add server.{}={server}", server.id()))
+        }
+        Step::Remove(id) => of(*id, "reconfigure", format!("reconfig -remove {id}")),
+    }
+}
+
+/// The differences that remain between the members and the wanted lines.
+pub(super) fn describe_plan(state: &EnsembleState, wanted: &Membership) -> Instruction {
+    let now = &state.members;
+    let list = |verb: &str, of: &Membership, is: &dyn Fn(&ServerSpec) -> bool| {
+        let ids = Vec::from_iter(of.servers().filter(|it| is(it)).map(|it| it.id().to_string()));
+        (!ids.is_empty()).then(|| format!("{verb} {}", ids.join(", ")))
+    };
+    let changes = [
+        list("add", wanted, &|it| now.server(it.id()).is_none()),
+        list("move", wanted, &|it| is_elsewhere(now, it)),
+        list("change the role of", wanted, &|it| {
+            now.server(it.id()).is_some_and(|old| old.role() != it.role())
+        }),
+        list("remove", now, &|it| wanted.server(it.id()).is_none()),
+    ];
+    let changes = changes.into_iter().flatten().reduce(|all, next| format!("{all}; {next}"));
+    Instruction::new(
+        "plan",
+        format!("Remaining changes: {}.", changes.as_deref().unwrap_or("none")),
+    )
+}
+
+/// The lines, and the settings without which a server would not start with them.
+fn settings(lines: &Membership, status: &EnsembleStatus) -> Vec<String> {
+    let mut all = Vec::from_iter(lines.servers().map(|it| format!("server.{}={it}", it.id())));
+    let voters = lines.voters().count();
+    // A single voter has this setting, and those that join it should not differ.
+    if voters == 1 || status.voters.len() == 1 {
+        all.push("standaloneEnabled=false".to_owned());
+    }
+    if status
+        .reports
+        .iter()
+        .any(|it| it.write_quorum.is_some_and(|size| usize::from(size) > voters))
+    {
+        all.push(format!("quorate.paxos.writeQuorum={voters}"));
+    }
+    all
+}
+
+fn describe_result(state: &EnsembleState) -> String {
+    let voters = Vec::from_iter(state.members.voters().map(|id| id.to_string())).join(", ");
+    let removed = state.running.iter().filter(|it| state.members.server(it.id).is_none());
+    let removed = removed.map(|it| format!("\nServer {} is no longer a member: stop it.", it.id));
+    format!(
+        "Done: the voters are {voters}, and all members have caught up.{}",
+        String::from_iter(removed)
+    )
+}

@@ -1,0 +1,247 @@
+//! `quorate restore FILE ZOO_CFG`: makes a backup the data of one stopped member. The crate
+//! `commands` has the other forms of the command. Decision 37 gives the reasons.
+
+mod token;
+
+use crate::config_sources;
+use crate::serve::{BAD_CONFIG, EXIT_FAILURE, fail};
+use base::WallTime;
+use clap::Args;
+use commands::backup::RestoreArguments;
+use config::Config;
+use jiff::Timestamp;
+use server::{MigrationError, RestoreOrigin, RestoreTarget, StdDisk};
+use std::io::ErrorKind;
+use std::net::TcpListener;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::thread::sleep;
+use std::time::Duration;
+use token::{RestoreToken, short_hash};
+
+/// Restore a backup as the data of a new ensemble, or restore a subtree into a running ensemble.
+///
+/// To restore an ensemble, stop all members, and run `quorate restore FILE ZOO_CFG` on one of them.
+/// It prints the command for the others. The old data is moved aside. The restored ensemble has a
+/// new identity, higher zxids than the lost one, and none of its sessions.
+///
+/// With --server, the command only prints the znodes that it would create, change and delete,
+/// unless you pass --yes. An interrupted restore can be run again.
+#[derive(Debug, Args)]
+pub(crate) struct Arguments {
+    #[command(flatten)]
+    common: RestoreArguments,
+    /// The zoo.cfg of the stopped server to restore
+    #[arg(value_name = "ZOO_CFG", group = "target")]
+    config: Option<PathBuf>,
+    /// The token that the first member's restore has printed
+    #[arg(long, conflicts_with_all = ["data_dir", "server", "epoch"])]
+    token: Option<RestoreToken>,
+    /// The server's id, if its myid file is lost; the command writes that file
+    #[arg(long, value_name = "N", conflicts_with_all = ["data_dir", "server"])]
+    id: Option<u64>,
+    /// Do not wait for the old sessions to time out: their clients are stopped, or the ensemble has
+    /// been down for longer than maxSessionTimeout
+    #[arg(long, conflicts_with_all = ["data_dir", "server"])]
+    no_wait: bool,
+    /// The upper 32 bits of the new zxids, which must exceed those of the lost ensemble [default:
+    /// the seconds since 2026]
+    #[arg(long, value_name = "N", conflicts_with_all = ["data_dir", "server"])]
+    epoch: Option<u32>,
+}
+
+/// An exit code and its reason.
+struct Failure(u8, String);
+
+impl From<MigrationError> for Failure {
+    fn from(error: MigrationError) -> Failure {
+        Failure(error.exit_code(), error.to_string())
+    }
+}
+
+impl From<storage::Error> for Failure {
+    fn from(error: storage::Error) -> Failure {
+        Failure(EXIT_FAILURE, error.to_string())
+    }
+}
+
+/// Runs the command; results go to stdout, errors to stderr.
+pub(crate) fn run(arguments: &Arguments) -> ExitCode {
+    match arguments.config.as_deref().map(|file| restore_member(arguments, file)) {
+        None => commands::backup::restore(&arguments.common),
+        Some(Ok(())) => ExitCode::SUCCESS,
+        Some(Err(Failure(code, text))) => fail(code, &text),
+    }
+}
+
+fn restore_member(arguments: &Arguments, file: &Path) -> Result<(), Failure> {
+    let config = load_config(file, arguments.id).map_err(|text| Failure(BAD_CONFIG, text))?;
+    let target = RestoreTarget::lock(config.clone())?;
+    check_ports_are_free(&config)?;
+    let backup = arguments.common.read_for_new_ensemble();
+    let mut backup = backup.map_err(|error| refusal(&format!("{error:#}")))?;
+    let hashes = (short_hash(&backup.fingerprint()), short_hash(&shared_settings(&config)));
+    let known_epoch = backup.zxid().epoch().max(target.dirs().latest_epoch(&StdDisk));
+    let token = if let Some(token) = arguments.token {
+        check_token(&token, hashes)?;
+        if target.dirs().has_restored(&StdDisk, &token.origin)? {
+            println!("This member was already restored with this token, and keeps its data.");
+            return Ok(());
+        }
+        // An interrupted run may have written data of the token's own epoch.
+        let is_repeated = target.dirs().interrupted_restore(&StdDisk)?.is_some();
+        check_epoch(token.origin.epoch.saturating_add(is_repeated.into()), known_epoch)?;
+        token
+    } else {
+        let origin = choose_origin(arguments, &config, &target, known_epoch)?;
+        RestoreToken { origin, backup: hashes.0, ensemble: hashes.1 }
+    };
+    let data_dir = &config.storage.data_dir;
+    if let Some(id) = arguments.id.filter(|_| !data_dir.join("myid").exists()) {
+        storage::write_text(&StdDisk, &data_dir.join("myid"), Some(&format!("{id}\n")))?;
+    }
+    let summary = backup.prepare(&token.origin);
+    for place in target.restore(backup.into_tree(), &token.origin)? {
+        println!("The old data is in {}", place.display());
+    }
+    println!("{summary}");
+    warn_of_root_dirs(&config);
+    let has_others = config.ensemble.is_some_and(|it| it.committed.servers().len() > 1);
+    if has_others && arguments.token.is_none() {
+        println!("Run the same command on each other member, with this flag. Then start them all.");
+        println!("  --token {token}");
+    }
+    Ok(())
+}
+
+/// ZooKeeper does not lock its directories, so only its client ports show that it is running.
+fn check_ports_are_free(config: &Config) -> Result<(), Failure> {
+    for listen in [&config.listen].into_iter().chain(&config.tls.listen) {
+        let (host, port) = (listen.address.as_deref().unwrap_or("0.0.0.0"), listen.port);
+        if TcpListener::bind((host, port)).is_err_and(|it| it.kind() == ErrorKind::AddrInUse) {
+            let Failure(_, text) =
+                refusal(&format!("a server is using port {port}: stop it first"));
+            return Err(Failure(EXIT_RUNNING, text));
+        }
+    }
+    Ok(())
+}
+
+fn load_config(file: &Path, id: Option<u64>) -> Result<Config, String> {
+    let mut sources = config_sources::load_with_script_flags(file, None)?;
+    if let Some(id) = id {
+        sources = sources.my_id(id);
+    }
+    Ok(config_sources::resolve_config(sources)?.config)
+}
+
+/// The settings that the restored data depends on.
+fn shared_settings(config: &Config) -> String {
+    let Some(ensemble) = &config.ensemble else { return String::new() };
+    let members =
+        ensemble.committed.servers().map(|it| format!("{}:{} ", it.id(), it.role().name()));
+    let (engine, reconfig) = (&ensemble.engine, config.features.reconfig);
+    format!("{} {} {reconfig} {}", engine.kind, engine.cluster, String::from_iter(members))
+}
+
+fn check_token(token: &RestoreToken, (backup, ensemble): (u32, u32)) -> Result<(), Failure> {
+    let age = Timestamp::now().as_millisecond().saturating_sub(token.origin.time.0);
+    let reason = if token.backup != backup {
+        "the token is for another backup: use the same file, --path and --keep-transactions as on \
+         the first member"
+    } else if token.ensemble != ensemble {
+        "the first member's zoo.cfg has other members, or another engine, quorate.cluster or \
+         reconfigEnabled"
+    } else if age > TOKEN_AGE_MAX_MS {
+        "the token is more than a day old. If the restored ensemble runs, move this member's \
+         version-2 directories aside, and start it. Otherwise begin again without --token"
+    } else {
+        return Ok(());
+    };
+    Err(refusal(reason))
+}
+
+/// On the first member: makes sure that the old ensemble has ended, and draws the new one.
+fn choose_origin(
+    arguments: &Arguments,
+    config: &Config,
+    target: &RestoreTarget,
+    known_epoch: u32,
+) -> Result<RestoreOrigin, Failure> {
+    let check_others = || {
+        let reason = target.probe_other_members()?.and_then(|it| it.reason_not_to_restore());
+        reason.map_or(Ok(()), |reason| Err(refusal(&reason)))
+    };
+    check_others()?;
+    check_epoch(
+        arguments.epoch.unwrap_or(clock_epoch().saturating_add(CLOCK_WAIT_MAX)),
+        known_epoch,
+    )?;
+    if !arguments.no_wait {
+        wait_for_old_sessions(config.sessions.timeout_max);
+        check_others()?;
+    }
+    // An ensemble that was restored a moment ago can be a few elections ahead of the clock.
+    while arguments.epoch.is_none() && clock_epoch() <= known_epoch {
+        sleep(Duration::from_millis(200));
+    }
+    let epoch = arguments.epoch.unwrap_or_else(clock_epoch);
+    let time = WallTime(Timestamp::now().as_millisecond());
+    Ok(RestoreOrigin { epoch, identity: server::random_number()?, time })
+}
+
+/// A client that cannot reach a server may rely on its locks until its session would time out.
+pub(crate) fn wait_for_old_sessions(timeout_max: Duration) {
+    let seconds = timeout_max.as_secs_f64().ceil();
+    println!(
+        "Waiting {seconds} s, until no client can rely on its old session. --no-wait skips this."
+    );
+    sleep(timeout_max);
+}
+
+fn clock_epoch() -> u32 {
+    (Timestamp::now().as_second() - START_OF_2026).clamp(0, u32::MAX.into()) as u32
+}
+
+fn check_epoch(epoch: u32, known: u32) -> Result<(), Failure> {
+    if epoch > EPOCH_MAX || clock_epoch() == 0 && epoch == CLOCK_WAIT_MAX {
+        return Err(refusal(&format!("correct the clock, or pass an --epoch up to {EPOCH_MAX}")));
+    }
+    if epoch <= known {
+        return Err(refusal(&format!(
+            "the backup or this member's data already has epoch {known}, so zxids would repeat: \
+             check the clock, or begin again without --token and with --epoch {}",
+            known.saturating_add(EPOCH_MARGIN)
+        )));
+    }
+    Ok(())
+}
+
+/// New files get the owner of their directory. A new volume has none but root.
+fn warn_of_root_dirs(config: &Config) {
+    let mut dirs = vec![&config.storage.data_dir, &config.storage.data_log_dir];
+    dirs.dedup();
+    for dir in dirs.into_iter().filter(|dir| dir.metadata().is_ok_and(|it| it.uid() == 0)) {
+        let dir = dir.display();
+        eprintln!(
+            "quorate: {dir} belongs to root: if the server runs as another user, run `chown -R USER: {dir}`"
+        );
+    }
+}
+
+fn refusal(reason: &str) -> Failure {
+    Failure(EXIT_FAILURE, format!("nothing was restored: {reason}"))
+}
+
+const EXIT_RUNNING: u8 = 3;
+/// In Unix time. Epochs have 31 bits, so they last until 2089.
+const START_OF_2026: i64 = 1_767_225_600;
+/// Leaves room for later elections.
+const EPOCH_MAX: u32 = 2_000_000_000;
+/// How many seconds the command waits for the clock to pass a known epoch.
+const CLOCK_WAIT_MAX: u32 = 20;
+/// More elections than the lost ensemble has plausibly had since the known epoch.
+const EPOCH_MARGIN: u32 = 10_000;
+/// A token that stayed in a script would issue the same zxids after each loss.
+const TOKEN_AGE_MAX_MS: i64 = 86_400_000;
