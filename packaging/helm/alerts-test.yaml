@@ -34,6 +34,8 @@ tests:
         values: 1213500x120
       - series: quorum_cert_expiry_timestamp_seconds{job="quorate",instance="a"}
         values: 9000000x120
+      - series: last_backup_timestamp_seconds{job="quorate",instance="a"}
+        values: -168900x120
     promql_expr_test:
       - expr: ALERTS
         eval_time: 55m
@@ -51,6 +53,7 @@ tests:
           - {labels: '{alertname="QuorateSlowDisk"}', value: 1}
           - {labels: '{alertname="QuorateFileDescriptorsLow"}', value: 1}
           - {labels: '{alertname="QuorateCertificateExpires"}', value: 1}
+          - {labels: '{alertname="QuorateBackupIsOld"}', value: 1}
       - expr: count(ALERTS{alertname="QuorateNoLeader", alertstate="firing"})
         eval_time: 115m
         exp_samples: [{labels: "{}", value: 1}]

@@ -50,7 +50,7 @@ backup:
   claimName: ""
   # The number of backups to keep.
   keep: 7
-  # The ordinal of the pod whose files are backed up.
+  # The ordinal of the pod that provides the backups.
   pod: 0
   # A backup needs about twice the memory of the tree.
   resources: {}

@@ -65,3 +65,8 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A certificate of {{ $labels.instance }}, or its CA, expires within 14 days"
+      - alert: QuorateBackupIsOld
+        expr: max by (job) (last_backup_timestamp_seconds{job=~".*quorate.*"}) < time() - 2 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The last good backup of {{ $labels.job }} is more than two days old"

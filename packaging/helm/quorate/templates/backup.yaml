@@ -23,8 +23,8 @@ spec:
         spec:
           {{- include "quorate.podSpec" . | nindent 10 }}
           restartPolicy: Never
-          # Reading a server's files gives an exact state with every engine, and needs no
-          # credentials. Only pods on the server's node can mount its volume.
+          # The socket in the server's volume needs no credentials. Only pods on the server's node
+          # can use it.
           affinity:
             podAffinity:
               requiredDuringSchedulingIgnoredDuringExecution:
@@ -32,7 +32,7 @@ spec:
                   labelSelector:
                     matchLabels: {statefulset.kubernetes.io/pod-name: {{ $pod }}}
           containers:
-            - command: [quorate, backup, /backups, --from-data, /data, --log-dir, /data/log]
+            - command: [quorate, backup, /backups, --local, /data]
               args: [--keep, {{ $backup.keep | default 7 | int | quote }}]
               {{- include "quorate.container" . | nindent 14 }}
               resources: {{ $backup.resources | default dict | toJson }}
