@@ -4,7 +4,9 @@ The `sh` blocks of a page run unchanged, in one bash that starts in an empty dir
 must print (on stdout and stderr together) the `text` block that follows it, or nothing if none follows. In a `text`
 block, `...` matches any text within one line. After the last block no background job and no file may remain.
 
-PAGE is a Markdown file; the default is every page of that directory with an `sh` block. Each page runs as an
+The procedures of docs/operating run between the two blocks of its practice.md.
+
+PAGE is a Markdown file; the default is every tutorial with an `sh` block, and the procedures. Each page runs as an
 unprivileged user, in a network namespace that has only loopback, and in a PID namespace whose processes end with the
 page. Needs root for that. Exits 0 only if all checks pass.
 """
@@ -27,6 +29,7 @@ from harness import Tally, running
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 CACHE = pathlib.Path(os.environ.get("QUORATE_CACHE", pathlib.Path.home() / ".cache/quorate"))
+PROCEDURES = [ROOT / "docs/operating/backup.md", ROOT / "docs/operating/runbook.md"]
 USER = pwd.getpwnam("nobody")
 PATH = "/usr/bin:/bin"
 # A page would wait until its time limit for a tool that is missing in a loop's condition.
@@ -90,6 +93,9 @@ def blocks_of(page: pathlib.Path) -> list[Block]:
             sys.exit(f"run: {page}:{line}: expected an sh block or its text block, without indentation")
     if not blocks:
         sys.exit(f"run: {page} has no sh block")
+    if page.resolve() in PROCEDURES:
+        setup, cleanup = blocks_of(page.with_name("practice.md"))
+        return [setup, *blocks, cleanup]
     return blocks
 
 
@@ -170,8 +176,9 @@ def main() -> int:
     if missing := [tool for tool in TOOLS if not shutil.which(tool, path=PATH)]:
         sys.exit(f"run: no {', '.join(missing)}: run .ci/install")
     pages = [pathlib.Path(page) for page in sys.argv[2:]]
-    pages = pages or [page for page in sorted(ROOT.glob("docs/getting-started/*.md")) if "```sh" in page.read_text()]
-    if not pages:
+    tutorials = [page for page in sorted(ROOT.glob("docs/getting-started/*.md")) if "```sh" in page.read_text()]
+    pages = pages or tutorials + PROCEDURES
+    if not tutorials:
         sys.exit("run: docs/getting-started has no tutorial")
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("run: terminated"))  # so that the directory is removed
     tally = Tally()
