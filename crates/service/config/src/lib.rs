@@ -26,7 +26,6 @@ mod ensemble;
 mod error;
 mod flags;
 pub mod keys;
-pub mod member_change;
 mod model;
 pub mod properties;
 mod settings;

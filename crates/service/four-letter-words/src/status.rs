@@ -76,6 +76,8 @@ pub struct MemberStatus {
     pub refusals: Vec<PeerRefusal>,
     /// The server lines of the member's own file; `None` in releases that cannot reload them.
     pub server_lines: Option<String>,
+    /// The lines before the last reload. A member that only they list may still be the leader.
+    pub former_server_lines: Option<String>,
     /// The value of `reconfigEnabled`.
     pub is_reconfig_enabled: bool,
     /// Whether the member has no data.

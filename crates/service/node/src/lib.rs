@@ -27,6 +27,7 @@ mod deprecated;
 mod engines;
 mod journal;
 mod member;
+pub mod member_change;
 pub mod migration;
 mod packets;
 mod recent;

@@ -59,10 +59,10 @@ pub use jobs::migration::{LockedServerData, MigrationError, random_number};
 pub use jobs::offline_restore::RestoreTarget;
 pub use jobs::restore::RestoreError;
 pub use keeper::{ephemeral_memory, watch_memory};
-pub use node::EngineKind;
 pub use node::migration::{
     DataSummary, MigrationReport, RestoreOrigin, SurvivorData, SurvivorLogPosition,
 };
+pub use node::{EngineKind, member_change};
 pub use peers::other_members::MemberProbeResults;
 pub use peers::{PeerConnection, PeerDialer};
 pub use process::environment::{environment, file_descriptors};

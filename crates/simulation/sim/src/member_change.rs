@@ -8,7 +8,7 @@ use crate::events::{Event, StepResult, World};
 use crate::machine::SimMachine;
 use crate::reconfigure::server_line;
 use crate::report::RareCase;
-use config::member_change::{EnsembleState, RunningMember, Step};
+use node::member_change::{EnsembleState, RunningMember, Step};
 use sim_kit::checker::{Op, RequestedReconfig};
 use std::time::Duration;
 use wire::quorum::{Membership, PeerState, PeerType};

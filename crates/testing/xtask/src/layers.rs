@@ -63,7 +63,7 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("protocol-sim", "base jute trace wire broadcast replication paxos raft totem zab swim \
         registry health consul agent-core atomic-commit sim-kit"),
     ("sim", "base jute trace wire broadcast replication paxos raft totem zab auth \
-        config tree keeper storage node client-core atomic-commit sim-kit \
+        tree keeper storage node client-core atomic-commit sim-kit \
         protocol-sim"),
     ("xtask", "wire config four-letter-words"),
     ("bench", "platform base jute wire sasl tls sockets quorate-client"),

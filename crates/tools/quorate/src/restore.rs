@@ -133,7 +133,13 @@ fn load_config(file: &Path, id: Option<u64>) -> Result<Config, String> {
     if let Some(id) = id {
         sources = sources.my_id(id);
     }
-    Ok(config_sources::resolve_config(sources)?.config)
+    config_sources::resolve_config(sources).map(|it| it.config).map_err(|text| {
+        if id.is_none() && text.contains("myid") {
+            text + "\n--id N writes a lost myid file"
+        } else {
+            text
+        }
+    })
 }
 
 /// The settings that the restored data depends on.

@@ -3,8 +3,9 @@
 use crate::jobs::export::{ExportedSnapshot, export_exactly};
 use crate::jobs::restore::{InternalSession, OperatorIdentity};
 use crate::service::SharedServerState;
+use base::Zxid;
 use std::net::Ipv4Addr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use storage::StdDisk;
@@ -23,23 +24,48 @@ pub(crate) fn take_backup(
         let operator = OperatorIdentity { address: Ipv4Addr::LOCALHOST.into(), ids: Vec::new() };
         InternalSession::catch_up_with_quorum(state, &operator).map_err(|_| NO_QUORUM)?;
     }
+    let snapshot = export_exactly(state)?;
     let identity = match state.settings.config.ensemble {
         Some(_) => state.published.role_status().and_then(|it| it.ensemble_id_hex()),
-        None => Some(format!("{:016x}", standalone_identity(state).map_err(|it| it.to_string())?)),
+        None => Some(format!(
+            "{:016x}",
+            standalone_identity(state, snapshot.zxid).map_err(|it| it.to_string())?
+        )),
     };
-    Ok((export_exactly(state)?, identity))
+    Ok((snapshot, identity))
 }
 
 /// A number that is lost or moved aside together with the snapshots, so that the backups of a new
 /// history do not replace those of the old one.
-fn standalone_identity(state: &SharedServerState) -> Result<i64, Box<dyn std::error::Error>> {
-    let path = state.settings.dirs().snapshots().join("backupIdentity");
+fn standalone_identity(
+    state: &SharedServerState,
+    zxid: Zxid,
+) -> Result<i64, Box<dyn std::error::Error>> {
+    let dir = state.settings.dirs().snapshots();
+    storage::write_number(&StdDisk, &dir.join(ZXID_FILE), zxid.0)?;
+    let path = dir.join(IDENTITY_FILE);
     if let Some(identity) = storage::read_number(&StdDisk, &path)? {
         return Ok(identity);
     }
     let identity = (crate::jobs::migration::random_number()? >> 1).cast_signed();
     storage::write_number(&StdDisk, &path, identity)?;
     Ok(identity)
+}
+
+/// Drops a standalone server's identity if it starts behind its last backup, as it does after the
+/// loss of its log. `dir` has the snapshots.
+pub(crate) fn check_start_against_backup(dir: &Path, start: Zxid) {
+    let (path, saved) =
+        (dir.join(IDENTITY_FILE), storage::read_number(&StdDisk, &dir.join(ZXID_FILE)));
+    if let Ok(Some(saved)) = saved
+        && start.0 < saved
+        && path.exists()
+    {
+        tracing::warn!(%start, backup = %Zxid(saved), "the data is older than the last backup");
+        if let Err(error) = storage::write_text(&StdDisk, &path, None) {
+            tracing::warn!(%error, "new backups may replace the earlier ones: move those aside");
+        }
+    }
 }
 
 /// Records that a command has stored and verified a backup of the state at this Unix time.
@@ -62,5 +88,7 @@ fn record_path(state: &SharedServerState) -> PathBuf {
     state.settings.config.storage.data_dir.join("quorate.last-backup")
 }
 
+const IDENTITY_FILE: &str = "backupIdentity";
+const ZXID_FILE: &str = "backupZxid";
 const NO_QUORUM: &str = "no quorum confirms this member's state: try again, or on another member; \
                          --from-data saves its files as they are";

@@ -1,6 +1,7 @@
 //! Gives a running member the server lines of its edited configuration file.
 
 use crate::peers::other_members;
+use crate::process::sync::lock;
 use crate::service::SharedServerState;
 use crate::settings::Settings;
 use crate::settings::engine;
@@ -37,7 +38,11 @@ pub(crate) fn reload_server_lines(
         return Err("this observer has no data on disk: restart it as a voter".to_owned());
     }
     let settings = engine::shared_settings(&state.settings, running);
+    let former = state.published.role_status().and_then(|it| it.details.server_lines.clone());
     state.with_driver(|driver| driver.reload_server_lines(&ensemble.committed, settings))?;
+    if let Some(former) = former.filter(|it| *it != ensemble.committed) {
+        *lock(&state.published.former_server_lines) = Some(former.to_string());
+    }
     state.drive_until_idle();
     other_members::save_server_lines(&edited.config);
     tracing::info!(lines = ?ensemble.committed.file_text(), "reloaded the server lines");

@@ -40,6 +40,8 @@ pub(crate) struct PublishedMemberState {
     pub(crate) received_snapshot_bytes: Mutex<Option<u64>>,
     /// The Unix time of the last backup through the control socket; 0 if there was none.
     pub(crate) last_backup: std::sync::atomic::AtomicI64,
+    /// The server lines that the last reload has replaced.
+    pub(crate) former_server_lines: Mutex<Option<String>>,
     /// Whether `quorate init` has permitted this member to found an ensemble.
     pub(crate) is_initialized: AtomicBool,
     pub(crate) alarms: ActiveAlarms,

@@ -70,7 +70,7 @@ impl HealthAssessment {
         let (health, summary) = summarize_health(&members, &self.roster, &problems);
         let elections = state.elections.values().rev().cloned().collect();
         let mut hints = operator_hints(state, &self.roster);
-        hints.extend(self.next_step(state).filter(|_| health == Health::Down));
+        hints.extend(self.next_step(state, health));
         Overview { now, health, summary, problems, hints, members, elections }
     }
 
@@ -198,7 +198,7 @@ fn summarize_health(
         // Only a leader knows whether the other members are in sync.
         () if status.has_leader
             && count(&[Role::Leader]) == 0
-            && count(&[Role::NotPolled]) > 0
+            && (count(&[Role::NotPolled]) > 0 || status.engine == "zab")
             && problems.is_empty() =>
         {
             let text = "Serving: the ensemble has a quorum, but its leader was not asked";

@@ -1,17 +1,18 @@
 //! `quorate ensemble change`: takes an ensemble to the wanted server lines.
 //!
-//! [`config::member_change`] finds each step. This module performs the reconfigurations and the
+//! [`server::member_change`] finds each step. This module performs the reconfigurations and the
 //! waits, and ends at the first step that needs the operator.
 
-use super::steps::{Instruction, describe_plan, describe_step};
+use super::steps::{Instruction, describe_plan, describe_step, describe_wildcard};
 use super::targets::{CliResult, EnsembleStatusClient, MemberAddressFlags};
 use super::{EXIT_NO, EXIT_YES, RETRY_INTERVAL, can_stop_result};
 use crate::serve::{BAD_CONFIG, fail};
 use clap::Args;
-use config::member_change::{EnsembleState, RunningMember, Step, has_wildcard};
-use console::EnsembleStatus;
+use console::{EnsembleStatus, LinkState};
 use four_letter_words::MemberStatus;
 use quorate_client::{Error, Reconfig};
+use server::member_change::{EnsembleState, RunningMember, Step, has_wildcard};
+use std::net::ToSocketAddrs;
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
@@ -26,7 +27,7 @@ pub(super) struct Arguments {
     /// Print the remaining changes and the next step, and change nothing
     #[arg(long)]
     dry_run: bool,
-    /// Confirm a change that removes half of the voters, or more
+    /// Confirm a change that removes half of the voters or more, or a host that does not resolve
     #[arg(long)]
     yes: bool,
     /// Print each step as a line of JSON
@@ -105,8 +106,11 @@ fn change(arguments: &Arguments, wanted: &Membership) -> CliResult<u8> {
     loop {
         let client = arguments.targets.status_client(&known)?;
         let status = client.status_of_running();
-        let listed =
-            Vec::from_iter(status.reports.iter().filter_map(|it| parse(it.membership.as_deref())));
+        let has_leader = status.reports.iter().any(|it| it.role.as_deref() == Some("leader"));
+        let listed = status.reports.iter().flat_map(|it| {
+            [it.membership.as_deref(), it.former_server_lines.as_deref().filter(|_| !has_leader)]
+        });
+        let listed = Vec::from_iter(listed.filter_map(parse));
         let new = listed.iter().flat_map(Membership::servers).filter(|it| !known.contains(it));
         let new: Vec<ServerSpec> = new.cloned().collect();
         if !new.is_empty() {
@@ -148,18 +152,15 @@ fn take_step(
     status: &EnsembleStatus,
 ) -> Result<(Instruction, Option<u8>), ChangeError> {
     let mut state = ensemble_state(status)?;
-    state.resolve_wildcards(wanted).map_err(|id| {
-        let how = if state.is_dynamic { "with `reconfig -add` in the shell" } else { "in its zoo.cfg" };
-        ChangeError::Permanent(format!(
-            "server.{id} has a wildcard address, which other hosts cannot use. Give it its real host \
-             {how}. To listen on all addresses, set quorumListenOnAllIPs=true."
-        ))
-    })?;
+    if let Err(id) = state.resolve_wildcards(wanted) {
+        return Err(ChangeError::Permanent(describe_wildcard(&state, id)));
+    }
     check_goal(arguments, &state, wanted)?;
     if arguments.dry_run {
         describe_plan(&state, wanted).print(arguments.json);
     }
     let step = state.next_step(wanted);
+    check_addresses(arguments, &step, wanted, status)?;
     let mut change =
         Reconfig { from_version: Some(state.members.version()), ..Reconfig::default() };
     let instruction = describe_step(&step, &state, status);
@@ -182,6 +183,32 @@ fn take_step(
         reconfigure(arguments, client, status, change)?;
     }
     Ok((instruction, None))
+}
+
+/// A member with a mistyped host can follow the leader, and still fail the next election.
+fn check_addresses(
+    arguments: &Arguments,
+    step: &Step,
+    wanted: &Membership,
+    status: &EnsembleStatus,
+) -> Result<(), ChangeError> {
+    if matches!(step, Step::Stop(_)) && !arguments.yes {
+        let mut addresses = wanted.servers().flat_map(ServerSpec::addresses);
+        if let Some(unknown) =
+            addresses.find(|it| it.quorum().to_string().to_socket_addrs().is_err())
+        {
+            let text =
+                format!("{} does not resolve here. Correct it, or pass --yes.", unknown.host);
+            return Err(ChangeError::Permanent(text));
+        }
+    }
+    let down = status.links.iter().filter(|it| it.state == LinkState::Down);
+    match down.map(|it| it.between).find(|ids| ids.iter().all(|id| wanted.is_voter(*id))) {
+        Some([a, b]) if *step == Step::Done => Err(ChangeError::Temporary(format!(
+            "The link between the members {a} and {b} is down. `quorate ensemble status` shows why."
+        ))),
+        _ => Ok(()),
+    }
 }
 
 fn check_goal(

@@ -1,9 +1,9 @@
 //! Words the steps of `quorate ensemble change`, for operators and for scripts.
 
-use config::member_change::{EnsembleState, Step, is_elsewhere};
 use console::EnsembleStatus;
 use four_letter_words::escape_unprintable;
 use serde::Serialize;
+use server::member_change::{EnsembleState, Step, is_elsewhere};
 use wire::quorum::{Membership, ServerSpec};
 
 /// One step. This is a line of the output with `--json`.
@@ -86,6 +86,22 @@ pub(super) fn describe_step(
         }
         Step::Remove(id) => of(*id, "reconfigure", format!("reconfig -remove {id}")),
     }
+}
+
+/// How to replace a member's wildcard address.
+pub(super) fn describe_wildcard(state: &EnsembleState, id: i64) -> String {
+    let how = match state.members.server(id).filter(|_| state.is_dynamic) {
+        Some(server) => {
+            let line = server.to_string().replacen(&server.addresses()[0].host, "HOST", 1);
+            let port = if line.contains(';') { "" } else { ";CLIENT_PORT" };
+            format!("in the shell, with `reconfig -add server.{id}={line}{port}`")
+        }
+        None => "in its zoo.cfg".to_owned(),
+    };
+    format!(
+        "server.{id} has a wildcard address, which other hosts cannot use. Give it its real host \
+         {how}. To listen on all addresses, set quorumListenOnAllIPs=true."
+    )
 }
 
 /// The differences that remain between the members and the wanted lines.

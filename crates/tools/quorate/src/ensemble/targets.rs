@@ -138,7 +138,7 @@ impl MemberAddressFlags {
     fn client_ports(&self, hosts: &str, more: &[ServerSpec]) -> CliResult<StatusPorts> {
         let (hosts, chroot) = hosts.split_at(hosts.find('/').unwrap_or(hosts.len()));
         let port = hosts.rsplit(':').next().and_then(|port| port.parse().ok()).unwrap_or(2181);
-        let more = more.iter().filter(|it| !config::member_change::has_wildcard(it));
+        let more = more.iter().filter(|it| !server::member_change::has_wildcard(it));
         let more = String::from_iter(more.map(|it| format!(",{}", self.client_address(it, port))));
         let endpoints =
             EnsembleEndpoints::new(&format!("{hosts}{more}{chroot}"), &self.properties()?);

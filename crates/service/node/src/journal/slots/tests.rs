@@ -293,6 +293,7 @@ impl SlotsFixture {
         self.journal.perform(Output::Text { lsn, name, text: Some(text.clone()) })?;
         self.is_durable();
         let after = self.disk.fork();
+        after.set_capacity(None); // a start may need a new segment
         after.crash(&mut Rng::new(lsn.0));
         assert_eq!(after.contents(&dirs().data.join(name)).unwrap(), text.as_bytes());
         self.possible.check(&after);

@@ -62,6 +62,7 @@ impl ServerView {
         };
         MemberStatus {
             server_lines: details.server_lines.as_ref().map(ToString::to_string),
+            former_server_lines: lock(&self.service.published.former_server_lines).clone(),
             is_reconfig_enabled: self.config().features.reconfig,
             is_empty: !details.has_data,
             awaits_init: !details.has_data

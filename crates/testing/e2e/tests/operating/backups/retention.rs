@@ -192,14 +192,14 @@ fn a_standalone_server_keeps_the_backups_from_before_a_loss() -> Result<()> {
         (Server::start(ServerKind::QUORATE, config())?, tempfile::tempdir()?);
     let source = format!("--local={}", server.data_directory().display());
     for (script, is_lost, kept) in
-        [(FIRST, false, 1), (LATER, true, 1), ("create /new\n", false, 2)]
+        [("create /old\n", true, 1), (FIRST, false, 2), (LATER, false, 2)]
     {
         play(server.address(), script)?;
         run("backup", &[&scratch.path().to_string_lossy(), "--keep=1", &source], "")?;
         assert_eq!(scratch.path().read_dir()?.count(), kept);
         server.stop()?;
         if is_lost {
-            std::fs::remove_dir_all(server.data_directory().join("version-2"))?;
+            std::fs::remove_file(server.data_directory().join("version-2/log.1"))?;
         }
         server.start_again()?;
     }

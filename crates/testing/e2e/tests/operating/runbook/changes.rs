@@ -21,12 +21,20 @@ on_all_engines!(
     dynamic_members_move_grow_and_shrink
 );
 
+on_all_engines!(
+    #[ignore = "slow"]
+    a_running_leader_is_replaced
+);
+
 /// Takes the command's steps until the members are these hosts. Returns the operator's steps.
 fn change(ensemble: &mut Ensemble, writer: &CheckedWriter, hosts: &[usize]) -> Result<Vec<String>> {
     let wanted = Vec::from_iter(hosts.iter().map(|n| line(ensemble, *n))).join(",");
+    let staying = hosts.iter().copied().find(|n| ensemble.is_up(*n));
     let mut steps = Vec::new();
     while steps.len() < STEPS_MAX {
-        let servers = running_hosts(ensemble);
+        // As an operator does, name only one member if it stays.
+        let servers =
+            staying.map_or_else(|| running_hosts(ensemble), |n| ensemble.address(n).to_string());
         let (code, text) = run(&[
             "ensemble",
             "change",
@@ -109,6 +117,13 @@ fn a_dead_host_is_replaced(kind: &ServerKind) -> Result<()> {
     )?;
     ensemble.stop(0)?;
     writer.wait_for_write("with the new member's vote")?;
+    restart_all(&mut ensemble, &writer)
+}
+
+fn a_running_leader_is_replaced(kind: &ServerKind) -> Result<()> {
+    let mut ensemble = running_site(kind, &[1, 2, 3, 4], &[])?;
+    let (writer, leader) = (CheckedWriter::start(&ensemble), ensemble.wait_for_leader()?);
+    change(&mut ensemble, &writer, &[(leader + 1) % 3, (leader + 2) % 3, 3])?;
     restart_all(&mut ensemble, &writer)
 }
 

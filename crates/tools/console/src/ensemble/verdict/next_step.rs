@@ -4,14 +4,24 @@
 //! `quorate recover` only if no return of a member or repair of a link would do.
 
 use super::links::LinkState;
-use super::{HealthAssessment, has_slow_disk, join_list};
+use super::roster::parse_membership;
+use super::{Health, HealthAssessment, has_slow_disk, join_list};
 use crate::ensemble::{MemberPollReport, MonitorState};
 use four_letter_words::PeerRefusal;
 use std::collections::BTreeSet;
 
 impl HealthAssessment {
     /// The advice for an ensemble whose members respond, and have no leader.
-    pub(super) fn next_step(&self, state: &MonitorState) -> Option<String> {
+    pub(super) fn next_step(&self, state: &MonitorState, health: Health) -> Option<String> {
+        let mistake = configuration_mistake(state).filter(|_| !self.roster.has_leader);
+        let repair = self.repair(state).filter(|_| health == Health::Down);
+        mistake
+            .into_iter()
+            .chain(repair)
+            .reduce(|first, other| format!("{first} Otherwise: {other}"))
+    }
+
+    fn repair(&self, state: &MonitorState) -> Option<String> {
         let roster = &self.roster;
         let voters =
             BTreeSet::from_iter(roster.member_ids().into_iter().filter(|id| roster.is_voter(*id)));
@@ -35,12 +45,7 @@ impl HealthAssessment {
             link.state == LinkState::Down && link.between.iter().all(|id| running.contains(id))
         });
         let [down_ids, able_ids] = [&down, &able].map(join_list);
-        Some(if let Some(id) = duplicate_id(state).filter(|_| !down.is_empty()) {
-            format!(
-                "Two addresses respond as member {id}. If they are different servers, correct their \
-                 myid files. Start the members {down_ids}."
-            )
-        } else if is_refused(PeerRefusal::TWO_HISTORIES) {
+        Some(if is_refused(PeerRefusal::TWO_HISTORIES) {
             TWO_HISTORIES.to_owned()
         } else if ["other_ensemble", "before_recovery", "other_initial_state"]
             .into_iter()
@@ -80,13 +85,26 @@ impl HealthAssessment {
     }
 }
 
-fn duplicate_id(state: &MonitorState) -> Option<i64> {
+/// A likely cause in the members' files. Both can also be harmless, as on a single host.
+fn configuration_mistake(state: &MonitorState) -> Option<String> {
+    let reports = || state.members.iter().filter_map(|it| Some(&it.current_report()?.status));
+    let wildcard = reports().filter(|it| it.engine.as_deref() == Some("zab")).find_map(|report| {
+        let lines = parse_membership(report.membership.as_deref()?)?;
+        let mut others = lines.servers().filter(|it| Some(it.id()) != report.id);
+        Some(others.find(|it| it.addresses()[0].quorum().is_wildcard())?.id())
+    });
+    if let Some(id) = wildcard {
+        return Some(format!(
+            "Other members list server.{id} with a wildcard address. Stop all members, write the real \
+             hosts into their server lines, also in dynamic files, and start them."
+        ));
+    }
     let mut seen = BTreeSet::new();
-    state
-        .members
-        .iter()
-        .filter_map(|it| it.current_report()?.status.id)
-        .find(|id| !seen.insert(*id))
+    let id = reports().filter_map(|it| it.id).find(|id| !seen.insert(*id))?;
+    Some(format!(
+        "Several addresses respond as member {id}. Give each server its own myid. If one then \
+         refuses its journal, move that aside."
+    ))
 }
 
 const LINKS_DOWN: &str = "Running members cannot reach each other. Repair the links that are down, or \

@@ -96,7 +96,7 @@ impl EnsembleStatus {
             links: assessment.links.all().cloned().collect(),
             problems: overview.problems,
             hints: overview.hints,
-            next_step: assessment.next_step(state).filter(|_| overview.health == Health::Down),
+            next_step: assessment.next_step(state, overview.health),
             reports: state
                 .members
                 .iter()

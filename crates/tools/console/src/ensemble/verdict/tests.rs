@@ -125,7 +125,7 @@ fn members_that_are_not_polled_count_only_if_the_leader_confirms_them() {
     );
     check(
         &polled([Some(member(1, "follower", 3))]),
-        &expect!["Degraded: 1 of 3 voters are in sync; no ? ?"],
+        &expect!["Serving: the ensemble has a quorum, but its leader was not asked; no ? ?"],
     );
     check(
         &polled([Some(member(1, "", 3))]),

@@ -169,8 +169,10 @@ impl EnsembleState {
         };
         let is_in_force = self.members.voters().eq(next.voters())
             && self.members.observers().eq(next.observers());
-        // Until a single ZAB voter lists others, it does not tell them that it leads.
-        let can_join_early = self.is_zab && self.members.voters().count() > 1;
+        // Until a single ZAB voter lists others, it does not tell them that it leads. Nor can a
+        // new member follow a leader that its file lacks.
+        let can_join_early =
+            self.is_zab && next.server(self.leader).is_some() && self.members.voters().count() > 1;
         self.reload(next, |id| id != self.leader)
             .or_else(|| {
                 self.await_members(ids().filter(|id| can_join_early || self.members.is_voter(*id)))
