@@ -49,7 +49,7 @@ DIFFERENCES = [
     Difference("", r".*\.(Service)?(Proxy|Connect)", "there is no service mesh"),
     Difference("^GET /v1/agent/health/", r".*\.Definition\..*", "a definition is not kept"),
     Difference("^GET /v1/agent/health/", r".*\.Type", "Consul leaves it empty only here"),
-    Difference("^GET /v1/health/.*(printer|scan)", r".*\.(Definition\..*|Type)", "a definition is not kept"),
+    Difference("^GET /v1/health/.*(printer|scan)", r".*\.Type", "Consul derives it from the definition"),
     Difference("^GET /v1/agent", r".*\.(Create|Modify)Index", "an agent's own lists have no indexes in Consul"),
     Difference(r"Type\+!=\+ttl", r"body\.\w+\.Output", "text for humans"),
     Difference("^GET /v1/agent/checks", r"body\._service_maintenance:web-2\.Notes", "text for humans"),

@@ -246,9 +246,18 @@ fn with_leader_headers(mut response: ApiResponse) -> ApiResponse {
     response
 }
 
-/// The error for an oversized value, in Consul's wording.
-fn too_large_response(length: usize) -> ApiResponse {
-    let text = format!("Request body({length} bytes) too large, max size: {VALUE_MAX} bytes.");
+/// The response to a request whose body exceeds the host's limit of `bytes_max`, or the lower limit
+/// of the endpoint in `target`.
+#[must_use]
+pub fn body_too_large_response(target: &str, bytes_max: usize) -> ApiResponse {
+    let is_stored = ["/v1/kv", "/v1/txn"].iter().any(|path| target.starts_with(path));
+    too_large_response(if is_stored { VALUE_MAX } else { bytes_max })
+}
+
+/// Clients match on this text. Terraform splits its state after "too large", and Vault looks for
+/// "is too large", or for "Value exceeds" in older versions.
+fn too_large_response(bytes_max: usize) -> ApiResponse {
+    let text = format!("Request body is too large. Value exceeds {bytes_max} byte limit");
     ApiResponse::text(413, &text)
 }
 

@@ -8,6 +8,7 @@ use crate::api::{ApiContext, RoutedRequest};
 use crate::body::BodyFields;
 use crate::check_definition;
 use crate::contract::{ApiRequest, ResponseOrWait, SideEffect};
+use crate::go_duration;
 use crate::options::check_datacenter;
 use crate::registration::{
     instance_check_ids, parse_service_fields, require_change_access, require_service_write,
@@ -15,6 +16,8 @@ use crate::registration::{
 };
 use crate::rejection::HttpRejection;
 use registry::model::{Check, Node, RecordKey, RecordValue, ServiceInstance};
+use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
 
 /// The datacenter that a write to the catalog names in its body, as Consul's Go client does.
 #[must_use]
@@ -140,13 +143,47 @@ fn parse_external_check(
         since_ms: u64::try_from(api.wall.0).unwrap_or(0),
         interval_ms: 0,
         timeout_ms: 0,
+        definition: fields.take_object("Definition")?.map(parse_definition).transpose()?.flatten(),
     };
-    fields.ignore(&["ServiceName", "ServiceTags", "Definition", "Interval", "Timeout"]);
+    fields.ignore(&["ServiceName", "ServiceTags", "Interval", "Timeout"]);
     fields.ignore(&["ExposedPort", "CreateIndex", "ModifyIndex"]);
     fields.ignore(&["Namespace", "Partition", "PeerName"]);
     fields.reject_unknown()?;
     Ok((if id.is_empty() { check.name.clone() } else { id }, check))
 }
+
+/// Normalizes the `Definition` of an external check, or returns `None` if it is empty. Terraform
+/// reads it back and compares it, and consul-esm runs the check from it.
+fn parse_definition(mut fields: BodyFields) -> Result<Option<String>, HttpRejection> {
+    let mut definition = Map::new();
+    for name in ["Interval", "Timeout", "DeregisterCriticalServiceAfter", "TTL"] {
+        // Go's client sends each of them under two names.
+        let other = fields.take_duration(&format!("{name}Duration"))?;
+        let duration = fields.take_duration(name)?.max(other);
+        if !duration.is_zero() {
+            definition.insert(name.to_owned(), go_duration::format(duration).into());
+        }
+    }
+    for name in DEFINITION_TEXTS.split(' ') {
+        let text = fields.take_string(name)?;
+        definition.extend((!text.is_empty()).then(|| (name.to_owned(), text.into())));
+    }
+    for name in ["TLSSkipVerify", "DisableRedirects", "TCPUseTLS", "GRPCUseTLS", "H2PingUseTLS"] {
+        definition.extend(fields.take_bool(name)?.then(|| (name.to_owned(), true.into())));
+    }
+    let mut headers: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (name, value) in fields.take_multimap("Header")? {
+        headers.entry(name).or_default().push(value);
+    }
+    definition.extend((!headers.is_empty()).then(|| ("Header".to_owned(), json!(headers))));
+    let args = fields.take_strings("ScriptArgs")?;
+    definition.extend((!args.is_empty()).then(|| ("ScriptArgs".to_owned(), json!(args))));
+    // Consul accepts unknown fields here, and so did version 1.0.
+    Ok((!definition.is_empty()).then(|| Value::Object(definition).to_string()))
+}
+
+const DEFINITION_TEXTS: &str = "HTTP Method Body TCP UDP GRPC H2PING OSService TLSServerName \
+    AliasNode AliasService DockerContainerID Shell SessionName";
 
 /// Deregisters an instance, a check, or a host with everything on it.
 pub(crate) fn deregister(

@@ -209,7 +209,7 @@ pub(crate) struct CheckJson<'a> {
     kind: &'a str,
     interval: String,
     timeout: String,
-    definition: EmptyObject,
+    definition: DefinitionJson<'a>,
     create_index: u64,
     modify_index: u64,
 }
@@ -238,7 +238,7 @@ impl<'a> CheckJson<'a> {
             kind: &check.kind,
             interval: time(check.interval_ms),
             timeout: time(check.timeout_ms),
-            definition: EmptyObject {},
+            definition: DefinitionJson(check.definition.as_deref()),
             create_index: view.created,
             modify_index: view.modified,
         }
@@ -263,9 +263,16 @@ impl<'a> CheckJson<'a> {
     }
 }
 
-/// An object without fields.
-#[derive(Clone, Copy, Debug, Serialize)]
-pub(crate) struct EmptyObject {}
+/// The stored JSON of an external check's definition. Other checks have an empty object.
+#[derive(Clone, Copy, Debug)]
+struct DefinitionJson<'a>(Option<&'a str>);
+
+impl Serialize for DefinitionJson<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let fields = self.0.and_then(|json| serde_json::from_str(json).ok());
+        serde_json::Map::serialize(&fields.unwrap_or_default(), serializer)
+    }
+}
 
 #[derive(Clone, Copy, Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]

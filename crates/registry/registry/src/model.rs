@@ -166,6 +166,9 @@ pub struct Check {
     /// Timeout of one run, in milliseconds; 0 if there is none.
     #[n(8)]
     pub timeout_ms: u64,
+    /// How another program runs an external check, as JSON. Agents only store it.
+    #[n(9)]
+    pub definition: Option<String>,
 }
 
 /// Maximum stored length of a check's output, in bytes.

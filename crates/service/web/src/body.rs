@@ -50,8 +50,37 @@ pub async fn read_body(
     bytes_max: usize,
     idle_max: Duration,
 ) -> Result<Vec<u8>, BodyError> {
+    collect_body(&mut body, bytes_max, idle_max).await
+}
+
+/// Like [`read_body`], but discards the rest of a body that is too long, up to 1 GiB. A client that
+/// is still sending when the connection closes gets a reset instead of the response.
+///
+/// # Errors
+/// As for [`read_body`].
+pub async fn read_or_discard_body(
+    mut body: Body,
+    bytes_max: usize,
+    idle_max: Duration,
+) -> Result<Vec<u8>, BodyError> {
+    let result = collect_body(&mut body, bytes_max, idle_max).await;
+    let mut discarded = 0;
+    while matches!(result, Err(BodyError::TooLong(_)))
+        && discarded < 1 << 30
+        && let Some(Ok(bytes)) = next_chunk(&mut body, idle_max).await
+    {
+        discarded += bytes.len();
+    }
+    result
+}
+
+async fn collect_body(
+    body: &mut Body,
+    bytes_max: usize,
+    idle_max: Duration,
+) -> Result<Vec<u8>, BodyError> {
     let mut all = Vec::new();
-    while let Some(bytes) = next_chunk(&mut body, idle_max).await {
+    while let Some(bytes) = next_chunk(body, idle_max).await {
         let bytes = bytes.map_err(|error| {
             let timed_out = error.kind() == io::ErrorKind::TimedOut;
             if timed_out { BodyError::TimedOut } else { BodyError::Incomplete }

@@ -32,7 +32,7 @@ mod tests;
 
 pub use access::{AccessRules, token_from_headers};
 pub use axum::http;
-pub use body::{BlockingBodyReader, BodyError, StreamingBody, read_body};
+pub use body::{BlockingBodyReader, BodyError, StreamingBody, read_body, read_or_discard_body};
 pub use client::{Client, ClientError, StreamingResponse, percent_encode};
 pub use connection::RequestPeer;
 pub use flags::{ClientFlags, PortSecurityError, PortSecurityFlags};

@@ -11,7 +11,7 @@ use consul::{ApiRequest, ApiResponse};
 use std::net::IpAddr;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
-use web::RequestPeer;
+use web::{BodyError, RequestPeer};
 
 impl HttpApi {
     /// The routes of an HTTP port.
@@ -70,10 +70,11 @@ async fn serve_request(
         .or_else(|| write_restriction_error(&config, method.as_str(), peer.address.ip()))
     {
         Some(why) => ApiResponse::text(403, why),
-        None => match web::read_body(body, BODY_MAX, SILENCE_MAX).await {
+        None => match web::read_or_discard_body(body, BODY_MAX, SILENCE_MAX).await {
             Ok(body) => {
                 http_api.handle_request(method.as_str(), &target, token.as_deref(), &body).await
             }
+            Err(BodyError::TooLong(_)) => consul::body_too_large_response(&target, BODY_MAX),
             Err(error) => ApiResponse::text(error.status().as_u16(), &error.to_string()),
         },
     };

@@ -52,7 +52,7 @@ fn parse_put(request: &ApiRequest<'_>, key: &str) -> Result<Operation, ApiRespon
     reject_conflicting_params(request, &["cas", "acquire", "release"])?;
     let flags = number_parameter(request, "flags")?.unwrap_or(0);
     if request.body.len() > VALUE_MAX {
-        return Err(too_large_response(request.body.len()));
+        return Err(too_large_response(VALUE_MAX));
     }
     let value = Bytes::copy_from_slice(request.body);
     Ok(if let Some(session) = request.parameter("acquire") {

@@ -2,7 +2,7 @@
 
 use super::{
     EnsembleAction, EnsembleRequest, ResponseFormat, VALUE_MAX, check_key_limits,
-    with_leader_headers,
+    too_large_response, with_leader_headers,
 };
 use crate::agent_info::AgentInfo;
 use crate::api::to_json_bytes;
@@ -43,8 +43,7 @@ pub(super) fn parse_txn_request(
     _site: &AgentInfo,
 ) -> Result<(EnsembleAction, ResponseFormat), ApiResponse> {
     if request.body.len() > VALUE_MAX {
-        let text = format!("Request body too large, max size: {VALUE_MAX} bytes");
-        return Err(ApiResponse::text(413, &text));
+        return Err(too_large_response(VALUE_MAX));
     }
     let operations = parse_operations(request.body)?;
     Ok((EnsembleAction::Operations(operations), ResponseFormat::Transaction))

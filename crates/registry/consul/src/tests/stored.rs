@@ -75,7 +75,7 @@ fn invalid_requests_are_rejected() {
         ("GET", "/v1/kv/", "", 400, "Missing key name"),
         ("PUT", "/v1/kv/a?cas=1&acquire=s", "", 400, "Conflicting flags: cas, acquire"),
         ("PUT", "/v1/kv/a?flags=-1", "", 400, "Invalid flags"),
-        ("PUT", "/v1/kv/a", &long, 413, "Request body(524289 bytes) too large, max size: 524288"),
+        ("PUT", "/v1/kv/a", &long, 413, "Request body is too large. Value exceeds 524288 byte"),
         (
             "GET",
             &format!("/v1/kv/{}", "a/".repeat(65)),

@@ -444,3 +444,14 @@ fn membership() {
     ];
     assert_eq!(agent.acts, expected);
 }
+
+#[test]
+fn an_external_check_keeps_its_definition() {
+    let mut agent = Agent::new();
+    let definition = r#"{"HTTP":"http://db/ok","Header":{"A":["1","2"]},"Interval":"1m30s","TLSSkipVerify":true}"#;
+    let sent = definition.replacen('{', r#"{"TCP":"","TimeoutDuration":0,"#, 1);
+    let check = format!(r#"{{"Name":"c","Definition":{sent}}}"#);
+    agent.put("/v1/catalog/register", &format!(r#"{{"Node":"db","Address":"h","Check":{check}}}"#));
+    let checks = super::text(&agent.get("/v1/health/node/db"));
+    assert!(checks.contains(&format!(r#""Definition":{definition}"#)), "{checks}");
+}

@@ -36,3 +36,14 @@ fn a_dev_agent_that_joins_others_has_no_locks_of_its_own() {
     second.logs("give all agents --ensemble");
     assert!(second.get("kv/leader").starts_with("HTTP/1.1 501"));
 }
+
+/// Terraform splits its state only if it gets these words.
+#[test]
+fn a_body_of_any_size_above_the_limit_is_too_large() {
+    let mut agent = Agent::new("a", "");
+    agent.start_with(&["-dev"]);
+    for (path, size) in [("txn", 600 << 10), ("txn", 20 << 20), ("kv/a", 2 << 20)] {
+        let response = agent.send(&format!("PUT /v1/{path}"), "", &"x".repeat(size));
+        assert!(response.ends_with("is too large. Value exceeds 524288 byte limit"), "{response}");
+    }
+}
