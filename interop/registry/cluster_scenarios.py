@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 import json
+import signal
 import time
 import uuid
 
@@ -13,6 +14,7 @@ from site_of_either import FAILURE_MAX, Site, service
 
 SECRET = str(uuid.uuid4())
 DENY = {"enabled": True, "default_policy": "deny"}
+SERVFAIL = 2
 MANAGEMENT = {"X-Consul-Token": SECRET}
 
 
@@ -144,4 +146,34 @@ def name_that_moves(site: Site) -> None:
     check.joined(server, host)
 
 
-ALL = [lock_of_a_dead_host, weak_clients, gateways_token, alias_with_a_weak_token, tag_override, name_that_moves]
+def agent_without_data(site: Site) -> None:
+    """The server is paused, so the new agent cannot get the catalog."""
+    check = site.fleet
+    server, host = site.prepare(1)
+    site.start(server)
+    check.joined(server)
+    server.put("/v1/agent/service/register", service("web"))
+    check.soon("the service is known", {"web"}, lambda: server.offered("web"))
+    server.signal(signal.SIGSTOP)
+    site.start(host)
+    check.soon("the new agent runs", 200, lambda: host.ask("GET", "/v1/agent/services")[0])
+
+    def answers() -> list[object]:
+        targets = ["health/service/web", "catalog/services", "catalog/nodes", "health/state/any", "status/leader"]
+        return [*(host.ask("GET", f"/v1/{target}")[0] for target in targets), host.query("web.service.consul")["code"]]
+
+    check.stays("it fails every query", [500] * 5 + [SERVFAIL], answers, 20)
+    server.signal(signal.SIGCONT)
+    check.soon("it gets the catalog", 200, lambda: host.ask("GET", "/v1/health/service/web")[0])
+    check.same("its first answer is complete", ["web"], host.get("/v1/catalog/service/web", "ServiceID"))
+
+
+ALL = [
+    agent_without_data,
+    lock_of_a_dead_host,
+    weak_clients,
+    gateways_token,
+    alias_with_a_weak_token,
+    tag_override,
+    name_that_moves,
+]

@@ -12,6 +12,7 @@
 //! configuration of a source. Neither a partition, a restart nor the loss of all sources ends that.
 
 use crate::machine::{AgentCore, Output, PendingOutputs, member_tags};
+use crate::startup::STARTUP_TAG;
 use base::{Machine, Time};
 use bytes::Bytes;
 use consul::acl::TokenStore;
@@ -246,20 +247,28 @@ impl AgentCore {
             };
             self.local_checks.invalidate_alias_access();
         }
-        let mut tags = self.access.tags.clone();
-        tags.extend((policy.epoch > 0).then(|| (EPOCH_TAG.to_owned(), policy.epoch.to_string())));
-        tags.extend(is_source.then(|| (DENY_SOURCE_TAG.to_owned(), String::new())));
-        tags.extend(
-            self.access.checksum.clone().map(|checksum| (CHECKSUM_TAG.to_owned(), checksum)),
-        );
-        let meta = minicbor::to_vec(&tags).expect("memory never fails");
-        if *self.swim.me().meta != *meta {
-            self.swim.handle(pending.now, swim::Input::Describe(meta.into()), &mut pending.gossip);
-        }
         if policy != self.local_checks.local.policy {
             self.local_checks.local.policy = policy;
             self.local_checks.versions.local += 1;
             pending.out.push(Output::Save);
+        }
+        self.advertise_tags(pending);
+    }
+
+    /// Tells gossip this agent's tags, if they have changed.
+    pub(crate) fn advertise_tags(&mut self, pending: &mut PendingOutputs<'_>) {
+        let epoch = self.policy_epoch();
+        let internal = [
+            (EPOCH_TAG, (epoch > 0).then(|| epoch.to_string())),
+            (DENY_SOURCE_TAG, self.access.configured.denies_by_default().then(String::new)),
+            (CHECKSUM_TAG, self.access.checksum.clone()),
+            (STARTUP_TAG, self.startup.tag().map(str::to_owned)),
+        ];
+        let mut tags = self.access.tags.clone();
+        tags.extend(internal.into_iter().filter_map(|(tag, value)| Some((tag.to_owned(), value?))));
+        let meta = minicbor::to_vec(&tags).expect("memory never fails");
+        if *self.swim.me().meta != *meta {
+            self.swim.handle(pending.now, swim::Input::Describe(meta.into()), &mut pending.gossip);
         }
     }
 
@@ -284,8 +293,12 @@ impl AgentCore {
     }
 }
 
-/// Whether a gossip tag belongs to this module. Clients do not see such tags.
-pub(crate) fn is_access_tag(tag: &str) -> bool {
+/// Whether a gossip tag is only for other agents. Clients do not see such tags.
+pub(crate) fn is_internal_tag(tag: &str) -> bool {
+    is_access_tag(tag) || tag == STARTUP_TAG
+}
+
+fn is_access_tag(tag: &str) -> bool {
     [EPOCH_TAG, DENY_SOURCE_TAG, CHECKSUM_TAG].contains(&tag)
 }
 

@@ -2,6 +2,7 @@
 
 use crate::machine::{AgentCore, Output, PendingOutputs, StartupSettings};
 use crate::saved_state::SavedAgentState;
+use crate::startup::ExpectedPeers;
 use base::{Rng, Time, WallTime};
 use consul::acl::TokenStore;
 use consul::{ApiRequest, ResponseOrWait};
@@ -64,6 +65,7 @@ impl ReloadableConfig {
             tags: BTreeMap::new(),
             datacenter: String::new(),
             id: String::new(),
+            expected_peers: ExpectedPeers::default(),
         };
         let mut trial =
             AgentCore::new(settings, SavedAgentState::default(), WallTime(0), Rng::new(0));

@@ -27,6 +27,7 @@ mod machine;
 mod requests;
 mod saved_state;
 mod sessions;
+mod startup;
 
 pub use access::AclConsistencyReport;
 pub use configuration::{FileRegistration, ReloadableConfig};
@@ -35,6 +36,7 @@ pub use saved_state::{SavedAgentState, SavedStateVersions, UnreplicatedState};
 pub use sessions::{
     REAPER_COUNT, SessionExpiryRequest, SessionExpiryTracker, failed_check_message,
 };
+pub use startup::ExpectedPeers;
 
 #[cfg(test)]
 mod tests;

@@ -7,6 +7,7 @@
 use crate::access::LocalAclState;
 use crate::checks::LocalChecks;
 use crate::saved_state::SavedAgentState;
+use crate::startup::{ExpectedPeers, StartupStage};
 use base::{Machine, Rng, Time, WallTime};
 use bytes::Bytes;
 use consul::{AgentInfo, ResponseBodyCache};
@@ -24,6 +25,8 @@ pub struct AgentCore {
     pub(crate) registry: Registry,
     pub(crate) local_checks: LocalChecks,
     pub(crate) access: LocalAclState,
+    pub(crate) startup: StartupStage,
+    pub(crate) expected_peers: ExpectedPeers,
     /// Whether [`AgentCore::configure`] has been called.
     pub(crate) is_configured: bool,
     pub(crate) agent_info: AgentInfo,
@@ -50,6 +53,8 @@ pub struct StartupSettings {
     pub datacenter: String,
     /// The host's node ID.
     pub id: String,
+    /// The agents from which this one gets the catalog.
+    pub expected_peers: ExpectedPeers,
 }
 
 /// Commands for the host.
@@ -106,8 +111,10 @@ impl AgentCore {
         wall: WallTime,
         mut rng: Rng,
     ) -> AgentCore {
-        let StartupSettings { swim, registry, address, tags, datacenter, id } = settings;
-        let SavedAgentState { state, checks, local: unreplicated_state } = saved;
+        let StartupSettings { swim, registry, address, tags, datacenter, id, expected_peers } = settings;
+        let SavedAgentState { state, has_catalog, checks, local: unreplicated_state } = saved;
+        let is_recent = state.as_ref().is_some_and(|it| it.age(wall) < registry.dead_max);
+        let has_catalog = (has_catalog && is_recent) || expected_peers.unresolved == 0;
         let (name, now) = (registry.name.clone(), Time::ZERO);
         let me = swim::MemberDescriptor {
             name: name.as_str().into(),
@@ -116,10 +123,11 @@ impl AgentCore {
             incarnation: 0,
             meta: minicbor::to_vec(&tags).expect("memory never fails").into(),
         };
-        let registry = match state {
+        let mut registry = match state {
             Some(state) => Registry::from_snapshot(registry, now, rng.fork(), state, wall),
             None => Registry::new(registry, now, rng.fork()),
         };
+        registry.set_has_catalog(has_catalog);
         let local_checks = LocalChecks::new(&registry, checks, unreplicated_state, rng.fork());
         let (port, address) = (address.port(), address.ip().to_string());
         let version = env!("CARGO_PKG_VERSION").to_owned();
@@ -132,6 +140,8 @@ impl AgentCore {
             registry,
             local_checks,
             access: acl_state,
+            startup: if has_catalog { StartupStage::HasCatalog } else { StartupStage::Joining },
+            expected_peers,
             is_configured: false,
             agent_info,
             cache,
@@ -203,6 +213,7 @@ impl AgentCore {
                 self.perform_registry_output(command, &mut pending);
             }
             self.update_alias_checks(&mut pending);
+            self.advance_startup(&mut pending);
         }
     }
 
@@ -309,6 +320,7 @@ impl Machine for AgentCore {
             self.feed_checks(health::Input::TimerExpired, &mut pending);
         }
         self.check_policy_sources(&mut pending);
+        self.advance_startup(&mut pending);
         self.drain_layer_outputs(pending);
     }
 

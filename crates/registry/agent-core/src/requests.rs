@@ -1,7 +1,7 @@
 //! Answers requests to Consul's API, and applies their side effects to the health checks and to
 //! gossip.
 
-use crate::access::is_access_tag;
+use crate::access::is_internal_tag;
 use crate::machine::{AgentCore, Output, PendingOutputs, member_tags};
 use base::{Machine, Time};
 use consul::{ApiContext, ApiRequest, ApiResponse, GossipMember, ResponseOrWait, SideEffect};
@@ -23,6 +23,9 @@ impl AgentCore {
         effects: &mut Vec<SideEffect>,
         out: &mut Vec<Output>,
     ) -> ResponseOrWait {
+        if let Err(response) = self.require_catalog(request) {
+            return ResponseOrWait::Now(response);
+        }
         // Refresh the member list periodically too, because round-trip times change without a
         // membership event.
         if self.members_refreshed_at.is_none_or(|listed| listed + LISTED_MAX <= now) {
@@ -121,7 +124,7 @@ fn to_gossip_member(view: &MemberView) -> GossipMember {
         address: address.ip().to_string(),
         port: address.port(),
         presence: state,
-        tags: member_tags(view).into_iter().filter(|(tag, _)| !is_access_tag(tag)).collect(),
+        tags: member_tags(view).into_iter().filter(|(tag, _)| !is_internal_tag(tag)).collect(),
     }
 }
 

@@ -15,6 +15,9 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct SavedAgentState {
     /// The registry's records.
     pub state: Option<RegistrySnapshot>,
+    /// Whether `state` includes the file with the whole catalog. The host writes that file only if
+    /// the registry [has the catalog](registry::Registry::has_catalog).
+    pub has_catalog: bool,
     /// The checks that clients have defined.
     pub checks: Vec<CheckDefinition>,
     /// The rest.
@@ -69,6 +72,7 @@ impl AgentCore {
             state: Some(
                 self.registry.snapshot(self.wall_time(now)).retain_owner(&self.agent_info.name),
             ),
+            has_catalog: false,
             checks: self.local_checks.client_definitions.values().cloned().collect(),
             local: self.local_checks.local.clone(),
         }

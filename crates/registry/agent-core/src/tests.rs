@@ -38,6 +38,7 @@ impl TestAgent {
             tags: BTreeMap::new(),
             datacenter: "dc1".into(),
             id: String::new(),
+            expected_peers: crate::ExpectedPeers::default(),
         };
         let core = AgentCore::new(settings, saved, WallTime(at.cast_signed() * 1000), Rng::new(1));
         let mut agent = TestAgent { core, now: Time::ZERO, out: Vec::new() };

@@ -206,6 +206,13 @@ impl HttpApi {
         {
             return Some(response);
         }
+        let host = &self.0.host;
+        if host.with_core(|core, _, _| core.require_catalog(request).is_err()) {
+            host.wait_for_catalog(CATALOG_WAIT).await;
+            if let Err(response) = host.with_core(|core, _, _| core.require_catalog(request)) {
+                return Some(response);
+            }
+        }
         if let Some(response) = self.answer_extra_endpoint(request).await {
             return Some(response.unwrap_or_else(|refusal| refusal));
         }
@@ -330,6 +337,9 @@ impl HttpApi {
 
 /// The interval at which round-trip times are refreshed, in nanoseconds.
 const MEASURED_EVERY: u64 = 10_000_000_000;
+/// How long a request is held for the catalog. On a sound network it arrives much sooner, so the
+/// clients of a new agent see no error.
+const CATALOG_WAIT: Duration = Duration::from_secs(2);
 /// The endpoint that lists all datacenters.
 const DATACENTERS_PATH: &str = "/v1/catalog/datacenters";
 /// Endpoints under this prefix always refer to the local agent, whichever datacenter the client

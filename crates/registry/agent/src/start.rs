@@ -3,7 +3,7 @@
 use crate::clock::wall_time;
 use crate::options::{AgentOptions, GossipPool};
 use crate::store::{self, DataDir};
-use agent_core::{AgentCore, SavedAgentState, StartupSettings};
+use agent_core::{AgentCore, ExpectedPeers, SavedAgentState, StartupSettings};
 use base::Rng;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -83,7 +83,13 @@ pub(crate) fn build_core(
     };
     let id = options.config.node_id.clone().unwrap_or_else(|| node_id(&options.name));
     let (tags, datacenter) = (options.tags.clone(), options.datacenter.clone());
-    let settings = StartupSettings { swim, registry, address, tags, datacenter, id };
+    let founders = options.config.bootstrap_expect.filter(|count| *count > 0);
+    let expected_peers = ExpectedPeers {
+        // No client queries the registry of the WAN pool.
+        unresolved: if options.pool == GossipPool::Lan { options.join.len() } else { 0 },
+        founders: founders.or(options.config.bootstrap.then_some(1)).map(|count| count as usize),
+    };
+    let settings = StartupSettings { swim, registry, address, tags, datacenter, id, expected_peers };
     Ok((AgentCore::new(settings, saved, wall, random_seeded_rng()), dir))
 }
 

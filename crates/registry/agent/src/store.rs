@@ -40,8 +40,14 @@ impl DataDir {
 
     /// Loads as much of the previous run's saved state as is readable. `name` is this agent's name.
     pub(crate) fn load_saved(&self, name: &str) -> SavedAgentState {
+        let mut all = self.read_optional_file(REGISTRY_FILE, RegistrySnapshot::decode);
+        let own = self.read_optional_file(OWN_RECORDS_FILE, RegistrySnapshot::decode);
+        if let (Some(all), Some(own)) = (&mut all, &own) {
+            all.merge_newer_records(name, own);
+        }
         SavedAgentState {
-            state: self.read_state_file(name),
+            has_catalog: all.is_some(),
+            state: all.or(own),
             checks: self
                 .read_optional_file(CHECKS_FILE, |bytes| minicbor::decode(bytes))
                 .unwrap_or_default(),
@@ -54,20 +60,6 @@ impl DataDir {
     /// When this agent last saved its own records.
     pub(crate) fn last_save_time(&self) -> Option<std::time::SystemTime> {
         fs::metadata(self.0.join(OWN_RECORDS_FILE)).ok()?.modified().ok()
-    }
-
-    fn read_state_file(&self, name: &str) -> Option<RegistrySnapshot> {
-        let (all, own) = (
-            self.read_optional_file(REGISTRY_FILE, RegistrySnapshot::decode),
-            self.read_optional_file(OWN_RECORDS_FILE, RegistrySnapshot::decode),
-        );
-        match (all, own) {
-            (Some(mut all), Some(own)) => {
-                all.merge_newer_records(name, &own);
-                Some(all)
-            }
-            (all, own) => all.or(own),
-        }
     }
 
     /// Saves this agent's own state, of which other agents may have no copy yet. A part is skipped
@@ -161,9 +153,9 @@ mod tests {
     fn a_corrupt_state_file_is_ignored() {
         let directory = tempfile::tempdir().expect("there is room");
         let dir = DataDir::open(directory.path()).expect("it can be made");
-        assert!(dir.read_state_file("a").is_none());
+        assert!(dir.load_saved("a").state.is_none());
         std::fs::write(directory.path().join(super::REGISTRY_FILE), b"QREG nonsense")
             .expect("there is room");
-        assert!(dir.read_state_file("a").is_none());
+        assert!(dir.load_saved("a").state.is_none());
     }
 }

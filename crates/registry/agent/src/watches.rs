@@ -71,7 +71,7 @@ pub(crate) fn validate_filter(watches: &[WatchConfig]) -> Result<(), StartError>
 }
 
 async fn run_watch(http_api: HttpApi, host: GossipHost, watch: WatchConfig, expects_peers: bool) {
-    while expects_peers && host.with_registry(|registry, _, _| registry.is_partial()) {
+    while expects_peers && host.with_registry(|it, _, _| it.is_partial() || !it.has_catalog()) {
         tokio::time::sleep(QUERY_INTERVAL_MIN).await;
     }
     let (target, token) = (request_target(&watch), watch.token.as_ref().map(|token| &*token.0));

@@ -84,6 +84,15 @@ impl<'a> ApiRequest<'a> {
         self.query.iter().find(|(other, _)| other == name).map(|(_, value)| &**value)
     }
 
+    /// Whether the response would be wrong on an agent that lacks its cluster's catalog. Clients
+    /// wait for `/v1/status` before they query the catalog, so it counts too.
+    #[must_use]
+    pub fn needs_catalog(&self) -> bool {
+        let reads = ["/v1/health/", "/v1/catalog/", "/v1/coordinate/", "/v1/status/", "/v1/quorate/"];
+        (self.method == "GET" && reads.iter().any(|prefix| self.path.starts_with(prefix)))
+            || self.path == "/v1/catalog/deregister"
+    }
+
     /// Whether a query parameter is present, with any value.
     pub(crate) fn has_parameter(&self, name: &str) -> bool {
         self.parameter(name).is_some()

@@ -36,6 +36,11 @@ pub struct NameServer {
 pub trait RecordVisibility: std::fmt::Debug + Send + Sync {
     /// Whether queries may find a node, or an instance of a service on that node.
     fn allows(&self, node: &str, service: Option<&str>) -> bool;
+
+    /// Whether the host knows which records are visible. If it does not, queries for them fail.
+    fn is_known(&self) -> bool {
+        true
+    }
 }
 
 /// The transport over which a query arrived.
@@ -181,7 +186,14 @@ impl NameServer {
         let (zone, start) = question.zone.unwrap_or_default();
         let (before, may_exist) =
             (context.reply.answer_count(), question.target != LookupTarget::Nothing);
+        let can_answer = context.registry.has_catalog()
+            && self.access.as_ref().is_none_or(|visibility| visibility.is_known());
         let result = match question.target {
+            LookupTarget::Reverse(_) | LookupTarget::Node(_) | LookupTarget::Service { .. }
+                if !can_answer =>
+            {
+                return Rcode::Failed;
+            }
             LookupTarget::EmptyNonTerminal => LookupResult::Exists,
             LookupTarget::Nothing => LookupResult::Missing,
             LookupTarget::OtherDatacenter(_) => LookupResult::Refused,

@@ -174,6 +174,9 @@ pub(crate) enum AntiEntropyResponse<'b> {
         buried: Vec<PurgedOwner<'b>>,
         #[n(3)]
         is_whole: bool,
+        /// Whether the sender is itself waiting for its cluster's catalog. Version 1.0 omits this.
+        #[cbor(n(4), default)]
+        lacks_catalog: bool,
     },
     /// As many of the requested deltas as fit in the response.
     #[n(1)]

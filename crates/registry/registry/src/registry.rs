@@ -405,6 +405,19 @@ impl Registry {
         self.replica.is_partial()
     }
 
+    /// Whether this registry has a copy of its cluster's catalog, however old. Without one, an
+    /// empty result would be wrong, so the host must refuse queries.
+    #[must_use]
+    pub fn has_catalog(&self) -> bool {
+        !self.replica.lacks_catalog
+    }
+
+    /// Sets [`has_catalog`](Registry::has_catalog), which is true at first. It also becomes true
+    /// after anti-entropy with a peer that has the catalog, but never by a timeout.
+    pub fn set_has_catalog(&mut self, has_catalog: bool) {
+        self.replica.lacks_catalog = !has_catalog;
+    }
+
     /// If the state was loaded from disk, the time at which it was saved. Returns `None` once the
     /// state is known to be current.
     #[must_use]

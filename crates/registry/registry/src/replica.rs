@@ -41,6 +41,8 @@ pub struct Replica {
     /// The hash last reported to the host.
     reported_hash: u64,
     is_partial: bool,
+    /// Whether the agent belongs to a cluster, and has no copy of that cluster's catalog yet.
+    pub(crate) lacks_catalog: bool,
     /// Whether the agent is about to leave, and has records that may exist nowhere else.
     is_handing_over: bool,
 }
@@ -107,6 +109,7 @@ impl Replica {
             timers,
             reported_hash: 0,
             is_partial: true,
+            lacks_catalog: false,
             is_handing_over: false,
             config,
         };

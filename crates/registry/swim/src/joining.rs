@@ -45,6 +45,13 @@ impl Swim {
         self.seeds.0.iter().map(|(address, seed)| (*address, seed.id.is_some()))
     }
 
+    /// How many of the [`seeds`](Swim::seeds) belong to a member that is alive or suspect.
+    #[must_use]
+    pub fn live_seed_count(&self) -> usize {
+        let members = self.seeds.0.values().filter_map(|seed| self.members.get(seed.id?));
+        members.filter(|member| member.state.is_living()).count()
+    }
+
     /// Stops contacting a seed address. A member at that address stays a member.
     pub fn forget_seed(&mut self, address: SocketAddr) {
         self.seeds.0.remove(&address);

@@ -20,6 +20,10 @@ pub struct Config {
     pub dev: bool,
     /// Whether the agent takes the place of a Consul server, which other datacenters may join.
     pub server: bool,
+    /// Means the same as `bootstrap_expect = 1`.
+    pub bootstrap: bool,
+    /// How many agents are enough to begin a new cluster; 0 for the default.
+    pub bootstrap_expect: Option<u32>,
     /// The node's name, unique in the datacenter.
     pub node_name: Option<String>,
     /// A UUID in lower case.

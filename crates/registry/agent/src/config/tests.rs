@@ -52,9 +52,9 @@ fn outcome(text: &str) -> String {
 fn each_key_works_or_gives_one_message() {
     for (text, expected) in [
         ("server = false connect { enabled = false } ports { grpc = -1 } ui = true", ""),
-        ("server = true bootstrap_expect = 3", "bootstrap_expect"),
+        ("server = true bootstrap_expect = 3 read_replica = true", "read_replica"),
         ("connect { enabled = true ca_provider = \"x\" } connect { a = 1 }", "connect"),
-        ("bootstrap = true bootstrap = false", ""),
+        ("read_replica = true read_replica = false", ""),
         ("retry_join = [\"provider=aws tag_key=a\", \"b\"]", "retry_join"),
         ("enable_script_checks = true", "enable_script_checks"),
         ("acl { tokens { default = \"t\" } }", "acl.tokens.default"),

@@ -3,6 +3,7 @@
 use super::GossipHost;
 use crate::options::GossipPool;
 use crate::ports::with_default_port;
+use registry::{Registry, WatchTopic};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
@@ -43,9 +44,11 @@ impl GossipHost {
             }
             let old = std::mem::replace(&mut seeds, resolved.values().flatten().copied().collect());
             self.replace_seeds(&old, &seeds);
-            let is_complete = names.iter().all(|name| resolved.contains_key(name));
+            let unresolved = names.iter().filter(|name| !resolved.contains_key(name)).count();
+            let is_complete = unresolved == 0;
             if mode == ResolveMode::Repeatedly {
                 self.0.is_resolving.store(!is_complete, Ordering::Release);
+                self.with_core(|core, now, out| core.set_unresolved_seeds(now, unresolved, out));
             } else if is_complete {
                 return;
             }
@@ -67,8 +70,16 @@ impl GossipHost {
     /// Whether this agent may lack instances: it has just started, or has not met the cluster that
     /// it was told to join. It must then not delete copies of instances in other systems.
     pub(crate) fn has_partial_view(&self) -> bool {
-        self.with_registry(|registry, _, _| registry.is_partial())
+        self.with_registry(|registry, _, _| registry.is_partial() || !registry.has_catalog())
             || (self.has_seeds() && self.with_members(|swim| swim.members().nth(1).is_none()))
+    }
+
+    /// Waits until this agent has its cluster's catalog, at most for `within`.
+    pub(crate) async fn wait_for_catalog(&self, within: Duration) {
+        let look = |registry: &mut Registry, is_over: bool| {
+            if is_over || registry.has_catalog() { Ok(()) } else { Err(vec![WatchTopic::Nodes]) }
+        };
+        self.blocking_query(within, look).await;
     }
 
     fn replace_seeds(&self, old: &BTreeSet<SocketAddr>, seeds: &BTreeSet<SocketAddr>) {

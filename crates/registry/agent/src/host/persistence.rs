@@ -78,7 +78,9 @@ impl GossipHost {
     /// Saves the registry's current state. Returns whether that succeeded.
     pub(super) async fn save_registry(&self) -> bool {
         let Some(dir) = self.0.store.clone() else { return false };
-        let state = self.with_registry(|registry, _, _| registry.snapshot(wall_time()));
+        // After a restart, the file counts as a copy of the catalog.
+        let state = self.with_registry(|it, _, _| it.has_catalog().then(|| it.snapshot(wall_time())));
+        let Some(state) = state else { return false };
         let saved = tokio::task::spawn_blocking(move || dir.save_registry(&state)).await;
         match saved.map_err(io::Error::other).flatten() {
             Ok(()) => true,

@@ -55,6 +55,8 @@ struct AntiEntropyRound {
     has_changed: bool,
     /// Whether the peer has listed all buckets that differ.
     is_whole: bool,
+    /// Whether the peer had its cluster's catalog when it listed those buckets.
+    has_catalog: bool,
 }
 
 /// How much of an owner's state the peer has.
@@ -106,7 +108,8 @@ impl Replica {
         out: &mut Vec<Output>,
     ) {
         let comparing = &mut self.anti_entropy;
-        if hash == self.catalogue.hash() {
+        // An equal hash does not show that the peer has the catalog; only its response does.
+        if hash == self.catalogue.hash() && !self.lacks_catalog {
             comparing.peers.remove(name);
             self.is_partial = false;
             return;
@@ -123,11 +126,12 @@ impl Replica {
         }
         let Some(peer) = comparing.peers.get_mut(name) else { return };
         let mut running = comparing.running.values();
-        if (peer.next <= now || self.is_handing_over)
+        if (peer.next <= now || self.is_handing_over || self.lacks_catalog)
             && running.len() < COMPARISONS_MAX
             && running.all(|other| &*other.peer != name)
         {
             let is_thorough = self.is_partial
+                || self.lacks_catalog
                 || self.is_handing_over
                 || peer.since + settle * FULL_COMPARE_PERIODS <= now;
             if is_thorough {
@@ -198,8 +202,9 @@ impl Replica {
     ) {
         let Some(mut round) = self.anti_entropy.running.remove(&call) else { return };
         match answer.and_then(|bytes| message::decode_response(bytes)) {
-            Some(AntiEntropyResponse::Differ { buckets, owners, buried: owner, is_whole }) => {
+            Some(AntiEntropyResponse::Differ { buckets, owners, buried: owner, is_whole, lacks_catalog }) => {
                 round.is_whole = is_whole;
+                round.has_catalog = !lacks_catalog;
                 self.apply_deltas(now, &[], &owner, changes);
                 self.plan_pull_and_push(now, &mut round, &buckets, &owners, &owner);
             }
@@ -249,6 +254,7 @@ impl Replica {
             owners,
             buried: purged_owner,
             is_whole,
+            lacks_catalog: self.lacks_catalog,
         })
     }
 
@@ -326,6 +332,7 @@ impl Replica {
                 return self.request_differences(round.peer, true, out);
             }
             self.is_partial = false;
+            self.lacks_catalog &= !round.has_catalog;
             return self.end_round(now, &round);
         }
         let count = round.to_pull.len().min(WANTS_MAX);

@@ -3,7 +3,7 @@
 use crate::gossip::GossipCluster;
 use crate::gossip::host::{GossipProgram, address};
 use agent_core::{
-    AgentCore, FileRegistration, Output, ReloadableConfig, SavedAgentState, SavedStateVersions,
+    AgentCore, ExpectedPeers, FileRegistration, Output, ReloadableConfig, SavedAgentState, SavedStateVersions,
     SessionExpiryTracker, StartupSettings,
 };
 use base::{Machine, Time, WallTime};
@@ -69,6 +69,7 @@ impl GossipProgram for AgentProcess {
         if let Some(mut all) = files.registry_state.clone() {
             saved.state.inspect(|own| all.merge_newer_records(name, own));
             saved.state = Some(all);
+            saved.has_catalog = true;
         }
         let settings = StartupSettings {
             swim: cluster.config.clone(),
@@ -77,6 +78,7 @@ impl GossipProgram for AgentProcess {
             tags: BTreeMap::new(),
             datacenter: cluster.config.cluster.to_string(),
             id: String::new(),
+            expected_peers: ExpectedPeers { unresolved: SEEDS.len(), founders: None },
         };
         let core =
             AgentCore::new(settings, saved, WallTime(wall.cast_signed()), cluster.rng.fork());
@@ -96,7 +98,8 @@ impl GossipProgram for AgentProcess {
         with_agent(cluster, at, |agent, now, out| {
             agent.apply_config(now, Arc::clone(&agent.disk.acl), out)
         });
-        cluster.feed_input(at, Input::Join([0, 1].map(address).into()));
+        cluster.feed_input(at, Input::Join(SEEDS.map(address).into()));
+        with_agent(cluster, at, |agent, now, out| agent.core.set_unresolved_seeds(now, 0, out));
     }
 
     fn perform_client_request(cluster: &mut GossipCluster<AgentProcess>, host: usize) {
@@ -203,7 +206,7 @@ impl AgentProcess {
             );
         }
         self.save_local_state(now);
-        if saves_all {
+        if saves_all && self.core.registry().has_catalog() {
             let wall =
                 self.disk.local_state.state.as_ref().map_or(WallTime(0), |snapshot| snapshot.at);
             self.disk.registry_state =
@@ -310,5 +313,7 @@ pub fn write_service_note(
 
 /// The service whose notes are shown to an observer of the trace.
 pub const TRACED_SERVICE: &str = "shop";
+/// The hosts that every agent joins.
+const SEEDS: [usize; 2] = [0, 1];
 /// The service in every agent's configuration file.
 const WEB_SERVICE_JSON: &str = r#"{"Name":"web","Check":{"CheckID":"alive","TTL":"15s"}}"#;

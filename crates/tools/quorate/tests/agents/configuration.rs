@@ -12,7 +12,7 @@ const ORDERS: &str =
 
 #[test]
 fn status_survives_a_crash_and_a_reload_and_a_bad_file_changes_nothing() {
-    let more = r#"bootstrap = true
+    let more = r#"read_replica = true
         encrypt = "AAECAwQFBgcICQoLDA0ODw=="
         ui_config { enabled = true }
         dns_config { service_ttl = { "*" = "5s" } }"#;
@@ -20,7 +20,7 @@ fn status_survives_a_crash_and_a_reload_and_a_bad_file_changes_nothing() {
     agent.write("conf/orders.hcl", ORDERS);
     agent.start();
     let log = agent.read("log");
-    assert!(log.contains("more.hcl:1: bootstrap: ") && log.matches("WARN").count() == 1, "{log}");
+    assert!(log.contains("more.hcl:1: read_replica: ") && log.matches("WARN").count() == 1, "{log}");
     agent.put("agent/check/pass/up?note=%3Cb%3E", "");
     agent.stop(Signal::KILL);
     agent.start();
@@ -60,7 +60,7 @@ fn status_survives_a_crash_and_a_reload_and_a_bad_file_changes_nothing() {
 fn validate_reports_what_the_start_would() {
     let script = r#"check { name = "c", args = ["true"], interval = "1s" }"#;
     for (more, code, text) in [
-        ("bootstrap_expect = 3", 0, "warning: conf/more.hcl:1: bootstrap_expect: "),
+        ("read_replica = true", 0, "warning: conf/more.hcl:1: read_replica: "),
         ("node_nmae = \"x\"", 1, "more.hcl:1: node_nmae: "),
         (script, 1, "more.hcl:1: script checks are disabled"),
         (

@@ -45,6 +45,11 @@ pub(super) const KEYS: &[KeySpec] = &[
         "agents to join; a cloud auto-join entry gives a warning").with_flag("retry-join join"),
     key!("server", Switch(config.server),
         "gossips with other datacenters; in all else, agents are equal").with_switch("server"),
+    key!("bootstrap_expect", Count(config.bootstrap_expect, 0, MAX),
+        "how many agents may [begin a new cluster](agent.md#starting-without-data) while other join \
+         addresses are down").with_flag("bootstrap-expect"),
+    key!("bootstrap", Switch(config.bootstrap),
+        "the same as `bootstrap_expect = 1`").with_switch("bootstrap"),
     key!("retry_join_wan start_join_wan", Hosts(config.retry_join_wan),
         "agents to join in other datacenters").with_flag("retry-join-wan join-wan"),
     key!("encrypt", GossipKey(config.encrypt),

@@ -53,8 +53,6 @@ pub(super) const KEYS: &[KeySpec] = &[
     refused_key("partition",
         "Quorate has no admin partitions to isolate tenants; use a datacenter for each")
         .with_quiet_values("default"),
-    ignored_key("bootstrap", NO_SERVERS).with_switch("bootstrap").with_quiet_values("false"),
-    ignored_key("bootstrap_expect", NO_SERVERS).with_flag("bootstrap-expect").with_quiet_values("0"),
     ignored_key("read_replica non_voting_server",
         NO_SERVERS).with_switch("read-replica non-voting-server").with_quiet_values("false"),
     ignored_key("raft_protocol", NO_SERVERS).with_flag("raft-protocol"),
