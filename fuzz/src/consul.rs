@@ -1,6 +1,10 @@
 //! Consul's API: the input that any client can send to an agent.
 
 use base::{Rng, Time, WallTime};
+use consul::acl::{
+    AccessLevel, AclFetchStep, AclHead, AclRequest, AclWriteInputs, Policy, RecordWrite,
+    StoredAcls, TokenStore,
+};
 use consul::{AgentInfo, ApiContext, ApiRequest, Filter, ResponseBodyCache, ResponseOrWait};
 use registry::model::{Node, RecordKey, RecordValue, ServiceInstance};
 use registry::{Config, Registry};
@@ -66,4 +70,41 @@ pub(crate) fn request(data: &[u8]) {
     {
         assert!(out.is_empty() && acts.is_empty(), "what is refused changes nothing");
     }
+}
+
+/// A write of a token, a policy or a role: the path below `/v1/acl/` in the first line, then the
+/// body. Other agents must be able to read whatever is accepted, also from their files.
+pub(crate) fn acl_write(data: &[u8]) {
+    let Some((path, body)) = std::str::from_utf8(data).ok().and_then(|it| it.split_once('\n'))
+    else {
+        return;
+    };
+    let target = format!("/v1/acl/{path}");
+    let Ok(request) = ApiRequest::new("PUT", &target, body.as_bytes()) else { return };
+    let (mut store, mut copy) = (TokenStore::new(false), StoredAcls::new("east"));
+    store.add_token(None, "anonymous", &[("all", &Policy::for_all_resources(AccessLevel::Write))]);
+    store.stored = Some(copy.clone());
+    let agent_info = AgentInfo { acl: store.into(), ..AgentInfo::default() };
+    let inputs = AclWriteInputs {
+        head: AclHead::default(),
+        head_written: WallTime(0),
+        now: WallTime(0),
+        id: "11111111-1111-1111-1111-111111111111".to_owned(),
+        secret: "22222222-2222-2222-2222-222222222222".to_owned(),
+        revision: 1,
+        parse_rules: agent::parse_rules,
+    };
+    let Some(Ok(parsed)) = AclRequest::parse(&request, &agent_info, Time::ZERO) else { return };
+    let Ok(plan) = parsed.plan_write(&agent_info.acl, &inputs) else { return };
+    let (head, mut fetch) =
+        (AclHead::decode(&plan.head, 1).expect("it is a head"), copy.begin_fetch());
+    fetch.next_step(&head);
+    for (name, write) in &plan.records {
+        let RecordWrite::Create(data) = write else { panic!("the ensemble is empty") };
+        assert!(fetch.add_record(name, data, (1, 1)) && !name.contains('/'), "{name}");
+    }
+    let AclFetchStep::Done(update) = fetch.next_step(&head) else { panic!("nothing has changed") };
+    copy.apply_update(update);
+    let loaded = StoredAcls::decode_copy("east", &copy.encode_copy()).expect("it is a copy");
+    assert_eq!(loaded.encode_copy(), copy.encode_copy());
 }

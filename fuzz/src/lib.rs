@@ -138,6 +138,7 @@ pub const TARGETS: &[Target] = &[
         mutations: 10_000,
         ..target_with_memory("http_requests", http::requests, 1 << 20, 256)
     },
+    target_with_memory("consul_acl_write", consul::acl_write, 4 << 20, 4096),
     target_with_memory("consul_filter", consul::filter, 16 << 20, 1024),
     target_with_memory("consul_request", consul::request, 16 << 20, 1024),
 ];

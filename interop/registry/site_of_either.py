@@ -48,6 +48,12 @@ class Site:
         if self.program != CONSUL:
             self.quorate["ensemble"] = f"127.0.0.1:{ensemble(self.fleet.work, self.fleet.stack, str(self.program))}"
 
+    def store_acls(self) -> None:
+        """Gives Quorate's agents an ensemble, and the login that they need to store ACLs there."""
+        self.store_keys()
+        (self.fleet.work / "auth").write_text("digest agent:secret\n")
+        self.quorate["ensemble_auth_file"] = str(self.fleet.work / "auth")
+
     def wait_for_keys(self, *hosts: Host) -> None:
         self.fleet.everywhere("keys are available", 404, hosts, lambda host: host.ask("GET", "/v1/kv/none")[0])
 

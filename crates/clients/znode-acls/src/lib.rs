@@ -63,6 +63,32 @@ impl ProtectedSubtree {
         }
     }
 
+    /// The ACL for new znodes that hold secrets, at or below `path`. `None` while every client of
+    /// the ensemble may use that ACL, change the root, or access a znode between the two.
+    ///
+    /// # Errors
+    /// If a request fails.
+    pub async fn private_acl(
+        &self,
+        client: &Client,
+        path: &str,
+    ) -> Result<Option<Vec<Acl>>, Error> {
+        let opens = |acl: &[Acl], perms: i32| {
+            acl.iter().any(|entry| entry.id.scheme == "world" && entry.perms & perms != 0)
+        };
+        let ends = path.match_indices('/').map(|(at, _)| at).chain([path.len()]);
+        let ends = ends.filter(|end| *end >= self.root.len());
+        let reads: Vec<_> = ends.map(|end| (end, client.acl(&path[..end]))).collect();
+        for (end, read) in reads {
+            let perms = if end == self.root.len() { perms::ALL & !perms::READ } else { perms::ALL };
+            if if_there(read.await)?.is_some_and(|(acl, _)| opens(&acl, perms)) {
+                return Ok(None);
+            }
+        }
+        let acl = self.read_acl_setting(client).await?.map(|setting| setting.acl);
+        Ok(acl.filter(|acl| !opens(acl, perms::ALL)))
+    }
+
     /// Follows changes of the subtree's ACL, and takes part in making them, until the session ends.
     pub async fn maintain_acl(&self, client: &Client) {
         while !client.status().state.is_final() {

@@ -13,6 +13,7 @@
 
 use crate::machine::{AgentCore, Output, PendingOutputs, member_tags};
 use crate::startup::STARTUP_TAG;
+use crate::stored_acls::{AgentTokens, TOKEN_SOURCE_TAG};
 use base::{Machine, Time};
 use bytes::Bytes;
 use consul::acl::TokenStore;
@@ -40,7 +41,10 @@ pub(crate) struct ClusterDefaultPolicy {
 /// The access control of this agent, before the cluster's default is applied.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct LocalAclState {
-    configured: Arc<TokenStore>,
+    pub(crate) configured: Arc<TokenStore>,
+    pub(crate) agent_tokens: AgentTokens,
+    /// When the agent's copy of the stored ACLs was last known to be current.
+    pub(crate) acls_confirmed_at: Option<Time>,
     checksum: Option<String>,
     /// The advertised tags that do not concern access control.
     tags: BTreeMap<String, String>,
@@ -111,9 +115,13 @@ impl AgentCore {
         AclConsistencyReport {
             is_inherited: self.agent_info.acl.denies_by_default()
                 && !self.access.configured.denies_by_default(),
-            sources: self.local_checks.local.policy.sources.iter().cloned().collect(),
+            sources: self.policy_sources().collect(),
             differing: differing.map(|view| view.record.name.to_string()).collect(),
         }
+    }
+
+    pub(crate) fn policy_sources(&self) -> impl Iterator<Item = String> {
+        self.local_checks.local.policy.sources.iter().cloned()
     }
 
     pub(crate) fn configure_access(
@@ -122,8 +130,8 @@ impl AgentCore {
         pending: &mut PendingOutputs<'_>,
     ) {
         (self.access.configured, self.access.checksum) = (Arc::clone(store), store.checksum());
-        self.agent_info.acl = Arc::clone(store);
-        self.local_checks.invalidate_alias_access();
+        self.reload_agent_tokens();
+        self.combine_tokens(store.denies_by_default());
         self.enforce_policy(self.local_checks.local.policy.clone(), pending);
     }
 
@@ -239,13 +247,7 @@ impl AgentCore {
         }
         let denies = is_source || policy.denies();
         if denies != self.agent_info.acl.denies_by_default() {
-            let configured = &self.access.configured;
-            self.agent_info.acl = if denies {
-                Arc::new(configured.with_default_deny())
-            } else {
-                Arc::clone(configured)
-            };
-            self.local_checks.invalidate_alias_access();
+            self.combine_tokens(denies);
         }
         if policy != self.local_checks.local.policy {
             self.local_checks.local.policy = policy;
@@ -262,6 +264,7 @@ impl AgentCore {
             (EPOCH_TAG, (epoch > 0).then(|| epoch.to_string())),
             (DENY_SOURCE_TAG, self.access.configured.denies_by_default().then(String::new)),
             (CHECKSUM_TAG, self.access.checksum.clone()),
+            (TOKEN_SOURCE_TAG, Some(self.token_source_tag().to_owned())),
             (STARTUP_TAG, self.startup.tag().map(str::to_owned)),
         ];
         let mut tags = self.access.tags.clone();
@@ -295,7 +298,7 @@ impl AgentCore {
 
 /// Whether a gossip tag is only for other agents. Clients do not see such tags.
 pub(crate) fn is_internal_tag(tag: &str) -> bool {
-    is_access_tag(tag) || tag == STARTUP_TAG
+    is_access_tag(tag) || [STARTUP_TAG, TOKEN_SOURCE_TAG].contains(&tag)
 }
 
 fn is_access_tag(tag: &str) -> bool {

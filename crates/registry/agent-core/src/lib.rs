@@ -28,6 +28,7 @@ mod requests;
 mod saved_state;
 mod sessions;
 mod startup;
+mod stored_acls;
 
 pub use access::AclConsistencyReport;
 pub use configuration::{FileRegistration, ReloadableConfig};

@@ -111,7 +111,8 @@ impl AgentCore {
         wall: WallTime,
         mut rng: Rng,
     ) -> AgentCore {
-        let StartupSettings { swim, registry, address, tags, datacenter, id, expected_peers } = settings;
+        let StartupSettings { swim, registry, address, tags, datacenter, id, expected_peers } =
+            settings;
         let SavedAgentState { state, has_catalog, checks, local: unreplicated_state } = saved;
         let is_recent = state.as_ref().is_some_and(|it| it.age(wall) < registry.dead_max);
         let has_catalog = (has_catalog && is_recent) || expected_peers.unresolved == 0;
@@ -153,6 +154,7 @@ impl AgentCore {
     /// Tells the agent the wall-clock time, which may have been adjusted since the start.
     pub fn set_wall_time(&mut self, now: Time, wall: WallTime) {
         self.origin = WallTime(wall.0 - now.as_millis().cast_signed());
+        self.advance_acl_clock(now);
     }
 
     pub(crate) fn wall_time(&self, now: Time) -> WallTime {
@@ -309,6 +311,7 @@ impl Machine for AgentCore {
 
     fn handle(&mut self, now: Time, input: swim::Input, out: &mut Vec<Output>) {
         let mut pending = PendingOutputs::new(now, out);
+        self.advance_acl_clock(now);
         let is_due = |deadline: Option<Time>| deadline.is_some_and(|deadline| deadline <= now);
         if input != swim::Input::TimerExpired || is_due(self.swim.deadline()) {
             self.swim.handle(now, input, &mut pending.gossip);

@@ -26,6 +26,7 @@ impl AgentCore {
         if let Err(response) = self.require_catalog(request) {
             return ResponseOrWait::Now(response);
         }
+        self.advance_acl_clock(now);
         // Refresh the member list periodically too, because round-trip times change without a
         // membership event.
         if self.members_refreshed_at.is_none_or(|listed| listed + LISTED_MAX <= now) {
@@ -59,6 +60,7 @@ impl AgentCore {
                         wait = ResponseOrWait::Now(ApiResponse::text(400, &error.to_string()));
                     }
                 }
+                SideEffect::SetAgentToken(kind, secret) => self.set_agent_token(kind, secret),
                 SideEffect::Stop(id) => self.stop_check(id, &mut pending),
                 SideEffect::Report { check, status, output } => {
                     let result = CheckResult { status, output };

@@ -2,6 +2,7 @@
 
 use crate::access::ClusterDefaultPolicy;
 use crate::machine::AgentCore;
+use crate::stored_acls::AgentTokens;
 use base::Time;
 use consul::acl::TokenId;
 use health::CheckDefinition;
@@ -40,6 +41,8 @@ pub struct UnreplicatedState {
     /// For each alias check that a client has defined, the client's token.
     #[cbor(n(3), default)]
     pub(crate) callers: BTreeMap<String, TokenId>,
+    #[cbor(n(4), default)]
+    pub(crate) agent_tokens: AgentTokens,
 }
 
 /// Counts the changes to each part of [`SavedAgentState`].

@@ -124,7 +124,7 @@ impl AgentCore {
     fn has_reached_seeds(&self, now: Time) -> bool {
         let ExpectedPeers { unresolved, founders } = self.expected_peers;
         let listed = 1 + unresolved + self.swim.seeds().count();
-        let reached = 1 + self.swim.seeds().filter(|(_, has_responded)| *has_responded).count();
+        let reached = 1 + self.swim.live_seed_count();
         let is_enough = match founders {
             Some(founders) => self.swim.live_member_count() >= founders,
             None => 2 * reached > listed,

@@ -14,7 +14,9 @@
 //! Invariant: an error never quotes a secret.
 
 use crate::config::{Config, DefaultPolicy, DocumentNode, Format, Value, parse_document};
-use consul::acl::{self, ANONYMOUS_TOKEN, AccessLevel, Policy, TokenStore};
+use consul::acl::{
+    self, ANONYMOUS_TOKEN, AccessLevel, MANAGEMENT_POLICY, Policy, READ_ONLY_POLICY, TokenStore,
+};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -33,15 +35,13 @@ pub(crate) fn load_acl(config: &Config, node: &str) -> Result<TokenStore, String
     store.default_secret = settings.default_token.as_ref().map(|secret| secret.0.clone());
     store.dns_secret = settings.dns_token.as_ref().map(|secret| secret.0.clone());
     store.bridge_secret = config.quorate.bridge_token.as_ref().map(|secret| secret.0.clone());
+    store.down_policy = settings.down_policy.unwrap_or_default();
+    store.token_ttl = settings.token_ttl;
+    store.persists_agent_tokens = settings.enable_token_persistence == Some(true);
     let management = Policy::for_all_resources(AccessLevel::Write);
-    // Operators often use one secret for both of these tokens. The management token is added last,
-    // so that it replaces the weaker recovery token in that case.
+    // The management token is added later, so that it replaces this one if both have one secret.
     if let Some(secret) = &settings.agent_recovery_token {
-        store.add_token(
-            Some(&secret.0),
-            acl::RECOVERY_TOKEN,
-            &[("agent", &Policy::for_agent_recovery(node))],
-        );
+        store.set_agent_token(acl::AgentTokenKind::Recovery, &secret.0, node);
     }
     if let Some(secret) = &settings.initial_management_token {
         store.add_token(
@@ -52,7 +52,7 @@ pub(crate) fn load_acl(config: &Config, node: &str) -> Result<TokenStore, String
     }
     let built_in = [
         (MANAGEMENT_POLICY, management),
-        (READ_ONLY, Policy::for_all_resources(AccessLevel::List)),
+        (READ_ONLY_POLICY, Policy::for_all_resources(AccessLevel::List)),
     ];
     let mut policies: PoliciesByName =
         built_in.map(|(name, policy)| (name.to_owned(), policy)).into();
@@ -69,18 +69,32 @@ pub(crate) fn load_acl(config: &Config, node: &str) -> Result<TokenStore, String
             file.add_token(&mut store, name, token, &policies)?;
         }
     }
+    Ok(store)
+}
+
+/// Checks that the files define the tokens that the agent itself uses. Call it for an agent that
+/// has no other tokens.
+pub(crate) fn require_own_tokens(store: &TokenStore) -> Result<(), String> {
     for (key, secret) in [
-        ("acl.tokens.default", &settings.default_token),
-        ("acl.tokens.dns", &settings.dns_token),
-        ("quorate.bridge_token", &config.quorate.bridge_token),
+        ("acl.tokens.default", &store.default_secret),
+        ("acl.tokens.dns", &store.dns_secret),
+        ("quorate.bridge_token", &store.bridge_secret),
     ] {
-        if secret.as_ref().is_some_and(|secret| store.rules_for_secret(Some(&secret.0)).is_err()) {
-            return Err(format!(
-                "{key}: no token has this secret; agents have no servers that store tokens, so define it in a file of quorate.acl_files"
-            ));
+        if secret.is_some() && store.rules_for_secret(secret.as_deref()).is_err() {
+            return Err(format!("{key}: no token has this secret, and {}", acl::NO_ACL_STORE));
         }
     }
-    Ok(store)
+    Ok(())
+}
+
+/// Parses the rules of a policy, in HCL or JSON.
+///
+/// # Errors
+/// The line of the first mistake, and what is wrong.
+pub fn parse_rules(text: &str) -> Result<Policy, String> {
+    let mut policy = Policy::default();
+    AclFile::parse("Rules".into(), text)?.add_all_rules(&mut policy)?;
+    Ok(policy)
 }
 
 type PoliciesByName = BTreeMap<String, Policy>;
@@ -112,7 +126,11 @@ impl AclFile {
     fn read(path: PathBuf) -> Result<AclFile, String> {
         let text = std::fs::read_to_string(&path);
         let text = text.map_err(|error| format!("{}: {error}", path.display()))?;
-        let root = parse_document(&text, Format::of_path(&path).unwrap_or(Format::Hcl));
+        AclFile::parse(path, &text)
+    }
+
+    fn parse(path: PathBuf, text: &str) -> Result<AclFile, String> {
+        let root = parse_document(text, Format::of_path(&path).unwrap_or(Format::Hcl));
         Ok(AclFile { root: root.map_err(|error| format!("{}:{error}", path.display()))?, path })
     }
 
@@ -176,10 +194,7 @@ impl AclFile {
                 if word == "file" {
                     let directory = self.path.parent().unwrap_or(Path::new(""));
                     let file = AclFile::read(directory.join(self.expect_string(element)?))?;
-                    let mut rules = file.block_members(&file.root)?.into_iter();
-                    rules.try_for_each(|(word, element)| {
-                        file.add_rules(&mut policy, word, element)
-                    })?;
+                    file.add_all_rules(&mut policy)?;
                 } else {
                     self.add_rules(&mut policy, word, element)?;
                 }
@@ -189,6 +204,12 @@ impl AclFile {
             }
         }
         Ok(())
+    }
+
+    /// Adds the rules of a file that has nothing else.
+    fn add_all_rules(&self, policy: &mut Policy) -> Result<(), String> {
+        let mut rules = self.block_members(&self.root)?.into_iter();
+        rules.try_for_each(|(word, element)| self.add_rules(policy, word, element))
     }
 
     fn add_rules(
@@ -259,10 +280,6 @@ impl AclFile {
             .ok_or_else(|| self.error_at(token, "another token has the same secret"))
     }
 }
-
-/// The names of Consul's built-in policies.
-const MANAGEMENT_POLICY: &str = "global-management";
-const READ_ONLY: &str = "builtin/global-read-only";
 
 #[cfg(test)]
 mod tests {

@@ -15,27 +15,32 @@ pub(crate) struct AclBypasses {
 
 impl AclBypasses {
     pub(crate) fn from_options(options: &AgentOptions) -> AclBypasses {
-        let (credentials, quorate) = (&options.login, &options.config.quorate);
-        let protects = !quorate.ensemble_acl.is_empty()
-            || !credentials.identities.is_empty()
-            || credentials.properties.as_ref().is_some_and(quorate_client::Properties::has_login);
         AclBypasses {
-            has_open_znodes: options.ensemble.is_some() && !protects,
-            has_bridge: !options.bridges.is_empty() || quorate.consul_bridge.url.is_some(),
+            has_open_znodes: options.ensemble.is_some() && !options.protects_znodes(),
+            has_bridge: !options.bridges.is_empty()
+                || options.config.quorate.consul_bridge.url.is_some(),
         }
     }
 }
 
 /// Logs each change of the agent's situation, for as long as the agent runs.
 pub(crate) async fn log_access_changes(host: GossipHost, bypasses: AclBypasses) {
-    let (mut old, mut old_holes) = (AclConsistencyReport::default(), [false; 2]);
+    let (mut old, mut old_holes) = (AclConsistencyReport::default(), [false; 5]);
     loop {
         let (new, store) = (host.with_core(|core, _, _| core.access_report()), host.acl());
         log_report_change(&old, &new, &store);
-        let holes =
-            [bypasses.has_open_znodes, bypasses.has_bridge && store.bridge_secret.is_none()];
+        let is_unknown = |secret: &Option<String>| {
+            secret.is_some() && store.rules_for_secret(secret.as_deref()).is_err()
+        };
+        let holes = [
+            bypasses.has_open_znodes,
+            bypasses.has_bridge && store.bridge_secret.is_none(),
+            bypasses.has_bridge && is_unknown(&store.bridge_secret),
+            is_unknown(&store.default_secret),
+            is_unknown(&store.dns_secret),
+        ];
         let holes = holes.map(|is_open| is_open && store.is_enabled());
-        for ((is_open, was_open), text) in holes.into_iter().zip(old_holes).zip(BYPASS_WARNINGS) {
+        for ((is_open, was_open), text) in holes.into_iter().zip(old_holes).zip(WARNINGS) {
             if is_open && !was_open {
                 tracing::warn!("{text}");
             }
@@ -49,8 +54,8 @@ fn log_report_change(old: &AclConsistencyReport, new: &AclConsistencyReport, sto
     if new.is_inherited && !old.is_inherited {
         tracing::warn!(
             agents = ?first_few_names(&new.sources),
-            "the cluster denies requests by default, so this agent does too. It knows only the \
-             tokens in its own files: give it the acl block and the quorate.acl_files of the others. \
+            "the cluster denies requests by default, so this agent does too. It lacks the \
+             tokens in other agents' files: give it the acl block and the quorate.acl_files of the others. \
              To end the default, see \"The cluster's default\" in docs/registry/acl.md"
         );
     } else if old.is_inherited && !store.denies_by_default() {
@@ -90,9 +95,12 @@ fn first_few_names(names: &[String]) -> &[String] {
     &names[..names.len().min(5)]
 }
 
-const BYPASS_WARNINGS: [&str; 2] = [
+const WARNINGS: [&str; 5] = [
     "ACLs are on, but any client of the ensemble can read and change the keys and sessions: log in \
      with quorate.ensemble_auth_file or quorate.ensemble_client_config",
     "ACLs are on, but the bridges copy all services in both directions: set quorate.bridge_token",
+    "quorate.bridge_token is not a valid token, so the bridges pause and keep their copies",
+    "the agent's default token is not valid, so requests without a token fail",
+    "the agent's DNS token is not valid, so DNS queries fail",
 ];
 const POLL_INTERVAL: Duration = Duration::from_secs(2);

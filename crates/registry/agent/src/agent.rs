@@ -81,6 +81,12 @@ impl Agent {
         let ensemble = ensemble
             .map(|name| EnsembleClient::start(name, &options, lan_host.clone()))
             .transpose()?;
+        if let Some(ensemble) = ensemble.as_ref().filter(|_| options.protects_znodes())
+            && lan_host.acl().is_enabled()
+        {
+            // The saved copy has the tokens that were revoked while this agent was down.
+            ensemble.try_refresh_acls().await;
+        }
         tokio::spawn(acl_warnings::log_access_changes(
             lan_host.clone(),
             acl_warnings::AclBypasses::from_options(&options),

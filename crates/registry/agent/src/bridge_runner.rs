@@ -123,12 +123,16 @@ impl EnsembleBridge {
     ) -> Result<Infallible, Error> {
         loop {
             cache.current().await?;
+            let Some(permissions) = self.host.acl().bridge_permissions().cloned() else {
+                tokio::time::sleep(SYNC_INTERVAL_MIN * 10).await;
+                continue;
+            };
             let begin = Instant::now();
             let mut changes = cache.changes();
             let is_partial = self.host.has_partial_view();
             let registered =
                 self.host.with_registry(|registry, _, _| registered_instances(registry));
-            let mut plan = self.build_sync_plan(changes.nodes(), &registered);
+            let mut plan = self.build_sync_plan(changes.nodes(), &registered, &permissions);
             if is_partial {
                 // An agent with a partial view of the registry must not delete znodes, because they
                 // may represent instances that the agent does not know yet.
@@ -153,10 +157,9 @@ impl EnsembleBridge {
         &self,
         snapshot: &CacheSnapshot,
         registered: &RegisteredInstances,
+        validator: &consul::acl::TokenPermissions,
     ) -> BridgeSyncPlan {
         let nodes = snapshot.iter().map(|(path, node)| (path, &*node.data));
-        let acl = self.host.acl();
-        let validator = acl.bridge_permissions();
         let instances = registered.instances.iter().map(|(it, is_offered)| {
             (&**it, *is_offered && validator.can_see(&it.node.name, Some(&it.service.name)))
         });

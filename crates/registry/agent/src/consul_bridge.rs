@@ -106,9 +106,10 @@ impl ConsulCatalogBridge {
             );
         }
         let acl = self.host.acl();
-        let consul = CatalogSnapshot::of_consul(entries, acl.bridge_permissions());
+        let permissions = acl.bridge_permissions().ok_or("quorate.bridge_token is not valid")?;
+        let consul = CatalogSnapshot::of_consul(entries, permissions);
         let (quorate, digest) = self.host.with_registry(|it, _, _| {
-            (CatalogSnapshot::of_quorate(it, acl.bridge_permissions()), registry_digest(it))
+            (CatalogSnapshot::of_quorate(it, permissions), registry_digest(it))
         });
         for write in quorate.writes_to_mirror(&consul) {
             if let Some((node, services)) = quorate.originals_of_removed(&write)

@@ -94,11 +94,9 @@ impl DnsServer {
     ) -> Option<Vec<u8>> {
         self.0.host.with_core(|core, now, out| {
             let (acl, mut names) = (&core.agent_info().acl, self.lock_name_server());
-            let validator = || {
-                Arc::clone(acl.rules_for_token(&acl.token_id(token.or(acl.dns_secret.as_deref()))))
-            };
+            let rules = || acl.rules_for_secret(token.or(acl.dns_secret.as_deref())).ok().cloned();
             names.restrict_visibility(
-                acl.is_enabled().then(|| Arc::new(TokenDnsAccess(validator())) as _),
+                acl.is_enabled().then(|| Arc::new(TokenDnsAccess(rules())) as _),
             );
             core.with_registry(now, out, |registry, _| {
                 names.answer_query(registry, transport, query)
@@ -213,13 +211,17 @@ impl DnsServer {
     }
 }
 
-/// Restricts DNS responses to the records that a token may read.
+/// Restricts DNS responses to the records that a token may read. `None` if it is not valid.
 #[derive(Debug)]
-struct TokenDnsAccess(Arc<TokenPermissions>);
+struct TokenDnsAccess(Option<Arc<TokenPermissions>>);
 
 impl dns::RecordVisibility for TokenDnsAccess {
     fn allows(&self, node: &str, service: Option<&str>) -> bool {
-        self.0.can_see(node, service)
+        self.0.as_ref().is_some_and(|rules| rules.can_see(node, service))
+    }
+
+    fn is_known(&self) -> bool {
+        self.0.is_some()
     }
 }
 
@@ -241,13 +243,12 @@ mod tests {
     use super::TokenDnsAccess;
     use consul::acl::TokenStore;
     use dns::RecordVisibility;
-    use std::sync::Arc;
 
     #[test]
     fn dns_records_are_visible_only_if_the_token_may_read_them() {
         for allows_by_default in [true, false] {
             let store = TokenStore::new(allows_by_default);
-            let access = TokenDnsAccess(Arc::clone(store.rules_for_secret(None).unwrap()));
+            let access = TokenDnsAccess(store.rules_for_secret(None).ok().cloned());
             assert_eq!(access.allows("a", Some("web")), allows_by_default);
         }
     }

@@ -1,10 +1,12 @@
-//! Stores Consul's keys, sessions and locks in an ensemble. [`consul::kv`] defines how they map to
-//! znodes.
+//! Stores Consul's keys, sessions, locks and ACLs in an ensemble. [`consul::kv`] and [`consul::acl`]
+//! define how they map to znodes.
 //!
 //! The agent has one ZooKeeper session with the ensemble. That session shows other agents that this
 //! agent is connected. The Consul sessions of the agent's clients outlive the ZooKeeper session:
 //! see [`agent_core::SessionExpiryTracker`].
 
+mod acl_copy;
+mod acl_requests;
 mod default_policy;
 mod error;
 mod janitor;
@@ -51,6 +53,7 @@ struct EnsembleClientInner {
     /// The znode with the default ACL policy of this agent's datacenter.
     policy_path: String,
     has_shared_policy: AtomicBool,
+    acl_copy: acl_copy::AclCopyState,
     /// The last ZooKeeper session that was [prepared](EnsembleClient::prepare_session).
     prepared_session: tokio::sync::Mutex<i64>,
 }
@@ -93,6 +96,7 @@ impl EnsembleClient {
             builder: builder.request_timeout(REQUEST_MAX).frame_size_max(ANSWER_MAX_BYTES),
             policy_path: layout.policy_epoch_path(&options.datacenter),
             has_shared_policy: AtomicBool::new(false),
+            acl_copy: acl_copy::AclCopyState::default(),
             layout,
             subtree,
             prepared_session: tokio::sync::Mutex::new(0),
@@ -106,6 +110,10 @@ impl EnsembleClient {
         tokio::spawn(ensemble.clone().campaign_for_janitor());
         tokio::spawn(ensemble.clone().run_session_keeper());
         tokio::spawn(ensemble.clone().run_presence_and_reaper());
+        if options.protects_znodes() {
+            ensemble.0.host.load_acl_copy(&options.datacenter);
+            tokio::spawn(ensemble.clone().follow_stored_acls());
+        }
         Ok(ensemble)
     }
 

@@ -69,6 +69,7 @@ struct GossipHostInner {
     own_saved: tokio::sync::Mutex<SavedStateVersions>,
     /// Signals that this agent's own state has changed and needs to be saved.
     unsaved: Notify,
+    has_unsaved_acls: AtomicBool,
 }
 
 /// Requests from other agents that this agent has not responded to yet.
@@ -125,6 +126,7 @@ impl GossipHost {
             store: dir,
             own_saved: tokio::sync::Mutex::default(),
             unsaved: Notify::new(),
+            has_unsaved_acls: AtomicBool::new(false),
         });
         let host = GossipHost(inner);
         if options.pool == GossipPool::Lan {
@@ -245,7 +247,7 @@ impl GossipHost {
 
     /// The tokens and the default policy that apply now.
     pub(crate) fn acl(&self) -> Arc<consul::acl::TokenStore> {
-        Arc::clone(&self.0.lock_core().agent_info().acl)
+        self.with_core(|core, _, _| Arc::clone(&core.agent_info().acl))
     }
 
     /// The CAs that health checks trust. They are loaded when first needed.
@@ -276,6 +278,7 @@ impl GossipHost {
     /// Saves everything, before the process exits.
     pub(crate) async fn stop(&self) {
         self.save_own_state(SaveScope::Everything).await;
+        self.save_acl_copy().await;
         self.save_registry().await;
     }
 

@@ -3,6 +3,7 @@
 mod console;
 mod extra_endpoints;
 mod port;
+mod stored_endpoints;
 
 use crate::agent::ControlRequest;
 use crate::datacenters::{self, DatacenterRouter};
@@ -13,7 +14,7 @@ use crate::waiters::QueryWaiter;
 use crate::{notes_endpoint, peer_requests};
 use base::Time;
 use consul::acl::TokenPermissions;
-use consul::{ApiRequest, ApiResponse, EnsembleRequest, ResponseOrWait, SideEffect};
+use consul::{ApiRequest, ApiResponse, ResponseOrWait, SideEffect};
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot};
@@ -213,6 +214,9 @@ impl HttpApi {
                 return Some(response);
             }
         }
+        if let Some(ensemble) = self.0.ensemble.as_ref().filter(|_| request.needs_token()) {
+            ensemble.look_up_token(request.token_secret()).await;
+        }
         if let Some(response) = self.answer_extra_endpoint(request).await {
             return Some(response.unwrap_or_else(|refusal| refusal));
         }
@@ -225,41 +229,10 @@ impl HttpApi {
         if let Err((status, why)) = caught_up {
             return Some(ApiResponse::text(status, &why));
         }
-        let ensemble = self.0.ensemble.as_ref()?;
-        let read = || {
-            self.0
-                .host
-                .with_core(|core, now, _| EnsembleRequest::parse(request, core.agent_info(), now))
-        };
-        let acl = self.0.host.acl();
-        let mut parsed = read()?;
-        if parsed.is_ok() {
-            if let Err(response) =
-                ensemble.wait_for_connection().await.and_then(|()| self.require_known_policy())
-            {
-                return Some(response);
-            }
-            if !Arc::ptr_eq(&acl, &self.0.host.acl()) {
-                parsed = read()?;
-            }
+        match self.answer_acl_request(request, within).await {
+            Some(response) => Some(response),
+            None => self.answer_ensemble_request(request, within).await,
         }
-        let mut ensemble_request = match parsed {
-            Ok(ensemble_request) => ensemble_request,
-            Err(response) => return Some(response),
-        };
-        if let (Some(within), Some(wait)) = (within, &mut ensemble_request.wait) {
-            wait.time = wait.time.min(within);
-        }
-        let response = ensemble.handle_request(&ensemble_request).await;
-        // A reload may have changed or revoked the token while the query was waiting.
-        Some(match ensemble_request.wait.filter(|_| request.method == "GET").and_then(|_| read()) {
-            Some(Ok(mut again)) if again.rules != ensemble_request.rules => {
-                again.wait = None;
-                ensemble.handle_request(&again).await
-            }
-            Some(Err(refusal)) => refusal,
-            Some(Ok(_)) | None => response,
-        })
     }
 
     /// Returns the response to a request, or registers the request as waiting for a change.
@@ -313,7 +286,10 @@ impl HttpApi {
                         result.await.unwrap_or_else(|_| Err("the agent is stopping".to_owned()));
                     result.map_err(|why| ApiResponse::text(500, &why))?;
                 }
-                SideEffect::Start(_) | SideEffect::Stop(_) | SideEffect::Report { .. } => {
+                SideEffect::Start(_)
+                | SideEffect::Stop(_)
+                | SideEffect::Report { .. }
+                | SideEffect::SetAgentToken(..) => {
                     unreachable!("the state machine performs these")
                 }
             }

@@ -15,6 +15,7 @@
 //! The [`bridge`] module lists its own invariants.
 
 mod acl_files;
+mod acl_import;
 mod acl_warnings;
 mod agent;
 pub mod bridge;
@@ -46,10 +47,12 @@ mod waiters;
 mod watches;
 
 pub use crate::bridge::BridgeTarget as Bridge;
+pub use acl_files::parse_rules;
+pub use acl_import::{AclImportReport, import_acls};
 pub use agent::{Agent, ControlRequest};
 pub use explain::{InstanceExplanation, ReasonJson};
 pub use host::GossipHost;
 pub use keyring::{InvalidKeyError, KEY, KeyFileError, Keyring};
 pub use options::{AgentOptions, EnsembleCredentials, GossipPool, WanOptions};
-pub use start::StartError;
+pub use start::{StartError, new_id};
 pub use web::percent_encode;

@@ -144,6 +144,15 @@ impl GossipPool {
 }
 
 impl AgentOptions {
+    /// Whether the agent has an ensemble, and a way to keep its other clients out of the agents'
+    /// znodes. Only such an agent stores ACLs there.
+    pub(crate) fn protects_znodes(&self) -> bool {
+        let can_protect = !self.config.quorate.ensemble_acl.is_empty()
+            || !self.login.identities.is_empty()
+            || self.login.properties.as_ref().is_some_and(Properties::has_login);
+        self.ensemble.is_some() && can_protect
+    }
+
     /// The settings of the same agent as a member of the WAN pool.
     pub(crate) fn for_wan_pool(&self, options: &WanOptions) -> AgentOptions {
         let name = format!("{}.{}", self.name, self.datacenter);

@@ -52,6 +52,9 @@ impl AgentOptions {
             return Err(StartError::Invalid(text));
         }
         let acl = acl_files::load_acl(&self.config, &self.name).map_err(StartError::Invalid)?;
+        if !self.protects_znodes() {
+            acl_files::require_own_tokens(&acl).map_err(StartError::Invalid)?;
+        }
         let wide = self.wan.as_ref().and(self.config.serf_wan);
         let is_reachable = wide.into_iter().chain([self.bind.ip()]).any(|ip| !ip.is_loopback());
         if acl.is_enabled() && self.keys.is_empty() && is_reachable {

@@ -89,7 +89,8 @@ pub(crate) fn build_core(
         unresolved: if options.pool == GossipPool::Lan { options.join.len() } else { 0 },
         founders: founders.or(options.config.bootstrap.then_some(1)).map(|count| count as usize),
     };
-    let settings = StartupSettings { swim, registry, address, tags, datacenter, id, expected_peers };
+    let settings =
+        StartupSettings { swim, registry, address, tags, datacenter, id, expected_peers };
     Ok((AgentCore::new(settings, saved, wall, random_seeded_rng()), dir))
 }
 
@@ -113,20 +114,22 @@ pub(crate) fn own_address(of: IpAddr) -> Option<IpAddr> {
     (!address.is_unspecified()).then_some(address)
 }
 
-/// A random, unique id.
-pub(crate) fn new_id() -> String {
-    random_uuid(&mut random_seeded_rng())
+/// A unique id, which is unpredictable enough to be a secret.
+#[must_use]
+pub fn new_id() -> String {
+    let random = || getrandom::u64().expect("the system has random numbers");
+    format_uuid(random(), random())
 }
 
 /// An id in UUID format. It is derived from the name, so the same name always gives the same id.
 fn node_id(name: &str) -> String {
-    random_uuid(&mut Rng::new(name.bytes().fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
+    let mut rng = Rng::new(name.bytes().fold(0xcbf2_9ce4_8422_2325, |hash: u64, byte| {
         (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
-    })))
+    }));
+    format_uuid(rng.next_u64(), rng.next_u64())
 }
 
-fn random_uuid(rng: &mut Rng) -> String {
-    let (high, low) = (rng.next_u64(), rng.next_u64());
+fn format_uuid(high: u64, low: u64) -> String {
     let (a, b, c) = (high >> 32, high >> 16 & 0xffff, high & 0x0fff | 0x8000);
     let (d, e) = (low >> 48 & 0x3fff | 0x8000, low & 0xffff_ffff_ffff);
     format!("{a:08x}-{b:04x}-{c:04x}-{d:04x}-{e:012x}")

@@ -5,6 +5,7 @@
 
 use agent_core::{SavedAgentState, SavedStateVersions};
 use base::WallTime;
+use consul::acl::StoredAcls;
 use registry::RegistrySnapshot;
 use std::fmt::Display;
 use std::fs;
@@ -91,6 +92,15 @@ impl DataDir {
         self.replace_file(REGISTRY_FILE, &snapshot.encode())
     }
 
+    /// The agent's copy of the ACLs in the ensemble.
+    pub(crate) fn load_acl_copy(&self, datacenter: &str) -> Option<StoredAcls> {
+        self.read_optional_file(ACLS_FILE, |bytes| StoredAcls::decode_copy(datacenter, bytes))
+    }
+
+    pub(crate) fn save_acl_copy(&self, copy: &StoredAcls) -> io::Result<()> {
+        self.replace_file(ACLS_FILE, &copy.encode_copy())
+    }
+
     fn replace_file(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
         keyring::replace_file(&self.0.join(name), bytes)
     }
@@ -134,6 +144,7 @@ const GENERATION_FILE: &str = "generation";
 const LOCAL_STATE_FILE: &str = "local";
 const REGISTRY_FILE: &str = "registry";
 const OWN_RECORDS_FILE: &str = "own";
+const ACLS_FILE: &str = "acls";
 const CHECKS_FILE: &str = "checks";
 
 #[cfg(test)]

@@ -23,7 +23,8 @@ fn collect_metrics(host: &GossipHost) -> [Metric; 13] {
         }
         (swim.counters(), swim.local_health(), states)
     });
-    let partial = host.with_registry(|registry, _, _| registry.is_partial() || !registry.has_catalog());
+    let partial =
+        host.with_registry(|registry, _, _| registry.is_partial() || !registry.has_catalog());
     let access = host.with_core(|core, _, _| core.access_report());
     [
         Metric(

@@ -1,22 +1,41 @@
 //! Access control: tokens, and what the policies of each token allow.
 //!
-//! Consul keeps tokens on its servers. Here each agent gets them from its own files, so access
-//! control needs no quorum. The host builds a new [`TokenStore`] whenever it reloads the files.
+//! Tokens come from the agent's files, and from the ensemble, where clients manage them through
+//! Consul's API. The host builds a new [`TokenStore`] whenever it reloads the files. The store also
+//! has the agent's copy of the ensemble's ACLs, so no check needs a quorum.
+//!
+//! Invariant: a token in the files takes precedence over a stored token with the same secret. The
+//! one exception is the agent's recovery token, whose secret is often that of a management token.
 
+mod endpoints;
+mod fetch;
+mod fields;
 mod policy;
+mod reads;
+mod records;
+mod request;
 mod rules;
+mod stored;
+mod writes;
 
+pub use endpoints::AgentTokenKind;
+pub(crate) use endpoints::{describe_own_token, set_agent_token};
+pub use fetch::{AclFetch, AclFetchStep, AclHead, AclUpdate};
+pub use fields::is_uuid;
 pub use policy::{AccessLevel, Policy, ResourceKind};
+pub use records::RESERVED_ID_PREFIX;
+pub use request::{AclRequest, IMPORT_PARAMETER, bootstrap_refusal};
 pub use rules::TokenPermissions;
+pub use stored::StoredAcls;
+pub use writes::{AclWriteInputs, AclWritePlan, RecordWrite};
 
-use crate::api::{ApiContext, RoutedRequest};
-use crate::contract::{ApiResponse, ResponseOrWait};
+use crate::contract::ApiResponse;
 use crate::rejection::HttpRejection;
-use serde_json::json;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
+use std::time::Duration;
 
 /// The tokens that an agent accepts. By default access control is off, and everything is allowed.
 #[derive(Clone, Default)]
@@ -26,7 +45,17 @@ pub struct TokenStore {
     tokens: BTreeMap<TokenId, Token>,
     /// The token of requests without a secret. `None` if access control is off.
     anonymous: Option<Token>,
+    /// Whether the files define that token. Otherwise a stored one replaces it.
+    defines_anonymous: bool,
     allows_by_default: bool,
+    /// The agent's copy of the ACLs in the ensemble. `None` if it is not configured to store any.
+    pub stored: Option<StoredAcls>,
+    /// What stored tokens may do while that copy is outdated.
+    pub down_policy: DownPolicy,
+    /// How long after the last contact with the ensemble that begins, if not after the default.
+    pub token_ttl: Option<Duration>,
+    /// Whether the tokens that clients set for the agent outlast a restart and a reload.
+    pub persists_agent_tokens: bool,
     /// The secret that is used for requests without one.
     pub default_secret: Option<String>,
     /// The secret for DNS queries, if it differs from the default.
@@ -46,6 +75,25 @@ struct Token {
     default_deny_rules: Arc<TokenPermissions>,
 }
 
+enum FoundToken<'a> {
+    /// Access control is off.
+    Unrestricted,
+    InFiles(&'a Token),
+    Stored(&'a StoredAcls, &'a stored::StoredToken),
+}
+
+/// Consul's `down_policy`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum DownPolicy {
+    /// A token keeps the permissions that the agent last read.
+    #[default]
+    ExtendCache,
+    /// A token may do nothing.
+    Deny,
+    /// A token may do everything but manage ACLs.
+    Allow,
+}
+
 /// Identifies a token without revealing its secret.
 pub type TokenId = [u8; 32];
 
@@ -55,6 +103,7 @@ impl TokenStore {
     pub fn new(allows_by_default: bool) -> TokenStore {
         let mut store = TokenStore { allows_by_default, ..TokenStore::default() };
         store.add_token(None, ANONYMOUS_TOKEN, &[]);
+        store.defines_anonymous = false;
         store
     }
 
@@ -77,8 +126,11 @@ impl TokenStore {
         let policies = policies.iter().map(|(name, _)| (*name).to_owned()).collect();
         let token = Token { policies, rules: permissions, default_deny_rules };
         match secret {
-            Some(secret) => self.tokens.insert(Sha256::digest(secret).into(), token).is_none(),
-            None => self.anonymous.replace(token).is_some(),
+            Some(secret) => self.tokens.insert(hash_secret(secret), token).is_none(),
+            None => {
+                self.defines_anonymous = true;
+                self.anonymous.replace(token).is_some()
+            }
         }
     }
 
@@ -140,50 +192,131 @@ impl TokenStore {
     /// The id of the token that counts for a request with this secret.
     #[must_use]
     pub fn token_id(&self, secret: Option<&str>) -> TokenId {
-        Sha256::digest(self.effective_secret(secret)).into()
+        hash_secret(self.effective_secret(secret))
     }
 
     /// What a token may do now. A token that is unknown, or has been revoked, may do nothing.
     #[must_use]
     pub fn rules_for_token(&self, id: &TokenId) -> &Arc<TokenPermissions> {
-        match &self.anonymous {
-            None => TokenPermissions::unrestricted(),
-            Some(anonymous) if *id == *Sha256::digest(ANONYMOUS_TOKEN) => &anonymous.rules,
-            Some(_) => {
-                self.tokens.get(id).map_or(TokenPermissions::deny_all(), |token| &token.rules)
-            }
-        }
+        self.resolve(id).unwrap_or(TokenPermissions::deny_all())
     }
 
-    /// What the bridges may copy.
+    /// What the bridges may copy. `None` if their token is not valid now.
     #[must_use]
-    pub fn bridge_permissions(&self) -> &Arc<TokenPermissions> {
-        let secret = self.bridge_secret.as_deref();
-        secret.map_or(TokenPermissions::unrestricted(), |secret| {
-            self.rules_for_token(&self.token_id(Some(secret)))
-        })
+    pub fn bridge_permissions(&self) -> Option<&Arc<TokenPermissions>> {
+        match self.bridge_secret.as_deref() {
+            Some(secret) => self.rules_for_secret(Some(secret)).ok(),
+            None => Some(TokenPermissions::unrestricted()),
+        }
     }
 
     /// What a request with this secret may do.
     ///
     /// # Errors
-    /// The response for an unknown secret.
+    /// The response for a secret that is not valid, or that the agent cannot check.
     pub fn rules_for_secret(
         &self,
         secret: Option<&str>,
     ) -> Result<&Arc<TokenPermissions>, ApiResponse> {
-        let token = self.find_token(secret).map_err(|rejection| rejection.to_response())?;
-        Ok(token.map_or(TokenPermissions::unrestricted(), |token| &token.rules))
+        if !self.is_enabled() {
+            return Ok(TokenPermissions::unrestricted());
+        }
+        self.resolve(&self.token_id(secret)).map_err(|rejection| rejection.to_response())
     }
 
-    fn find_token(&self, secret: Option<&str>) -> Result<Option<&Token>, HttpRejection> {
-        let Some(anonymous) = &self.anonymous else { return Ok(None) };
-        if self.effective_secret(secret) == ANONYMOUS_TOKEN {
-            return Ok(Some(anonymous));
+    /// Whether the files define a token that clients use, other than the one for this agent alone.
+    /// Their cluster is then secured without a bootstrap.
+    #[must_use]
+    pub fn has_tokens_in_files(&self) -> bool {
+        self.defines_anonymous
+            || self.tokens.values().any(|it| it.rules.token_name() != RECOVERY_TOKEN)
+    }
+
+    /// Replaces one of the agent's own tokens. An empty secret removes it.
+    pub fn set_agent_token(&mut self, kind: AgentTokenKind, secret: &str, node: &str) {
+        let secret = Some(secret).filter(|secret| !secret.is_empty());
+        match kind {
+            AgentTokenKind::Default => self.default_secret = secret.map(str::to_owned),
+            AgentTokenKind::Dns => self.dns_secret = secret.map(str::to_owned),
+            AgentTokenKind::Recovery => {
+                self.tokens.retain(|_, token| token.rules.token_name() != RECOVERY_TOKEN);
+                // Operators often use the management token's secret for this weaker token too.
+                if secret.is_some_and(|secret| !self.tokens.contains_key(&hash_secret(secret))) {
+                    let policy = Policy::for_agent_recovery(node);
+                    self.add_token(secret, RECOVERY_TOKEN, &[("agent", &policy)]);
+                }
+            }
         }
+    }
+
+    fn is_in_files(&self, id: &TokenId) -> bool {
+        self.tokens.get(id).is_some_and(|token| token.rules.token_name() != RECOVERY_TOKEN)
+    }
+
+    /// The agent's copy of the stored ACLs.
+    ///
+    /// # Errors
+    /// If the agent is not configured to store ACLs.
+    fn require_stored(&self) -> Result<&StoredAcls, HttpRejection> {
+        self.stored.as_ref().ok_or_else(|| HttpRejection::new(501, NO_ACL_STORE))
+    }
+
+    fn resolve(&self, id: &TokenId) -> Result<&Arc<TokenPermissions>, HttpRejection> {
+        let (stored, token) = match self.find_token(id)? {
+            FoundToken::Unrestricted => return Ok(TokenPermissions::unrestricted()),
+            FoundToken::InFiles(token) => return Ok(&token.rules),
+            FoundToken::Stored(stored, token) => (stored, token),
+        };
+        match self.down_policy {
+            DownPolicy::Deny if stored.is_outdated => Err(HttpRejection::new(
+                403,
+                "Permission denied: this agent cannot reach the ensemble, and acl.down_policy is deny",
+            )),
+            DownPolicy::Allow if stored.is_outdated => Ok(TokenPermissions::unrestricted()),
+            DownPolicy::ExtendCache | DownPolicy::Deny | DownPolicy::Allow => {
+                Ok(stored.permissions(token, self.allows_by_default))
+            }
+        }
+    }
+
+    fn find_token(&self, id: &TokenId) -> Result<FoundToken<'_>, HttpRejection> {
+        let Some(anonymous) = &self.anonymous else { return Ok(FoundToken::Unrestricted) };
+        let is_anonymous = *id == *ANONYMOUS_HASH;
+        let in_files = if is_anonymous { Some(anonymous) } else { self.tokens.get(id) };
         // Use Consul's error text, because clients match on it.
-        let unknown = || HttpRejection::new(403, "ACL not found");
-        self.tokens.get(&self.token_id(secret)).map(Some).ok_or_else(unknown)
+        let not_found = || HttpRejection::new(403, "ACL not found");
+        let is_provisional =
+            if is_anonymous { !self.defines_anonymous } else { !self.is_in_files(id) };
+        let Some(stored) = self.stored.as_ref().filter(|_| is_provisional) else {
+            return in_files.map(FoundToken::InFiles).ok_or_else(not_found);
+        };
+        if let Some(token) = stored.token(id) {
+            let local_to = token.record.as_token().and_then(|token| token.local_to.as_ref());
+            if !stored.is_expired(&token.record)
+                && local_to.is_none_or(|it| *it == stored.datacenter)
+            {
+                return Ok(FoundToken::Stored(stored, token));
+            }
+            return in_files.map(FoundToken::InFiles).ok_or_else(not_found);
+        }
+        match in_files {
+            Some(token) if stored.has_copy || !is_anonymous => Ok(FoundToken::InFiles(token)),
+            None if stored.is_reachable => Err(not_found()),
+            Some(_) | None => Err(HttpRejection::new(
+                500,
+                "No cluster leader: this agent does not know the token, and cannot read the ACLs in the ensemble",
+            )),
+        }
+    }
+}
+
+impl DownPolicy {
+    fn name(self) -> &'static str {
+        match self {
+            DownPolicy::ExtendCache => "extend-cache",
+            DownPolicy::Deny => "deny",
+            DownPolicy::Allow => "allow",
+        }
     }
 }
 
@@ -193,24 +326,26 @@ impl fmt::Debug for TokenStore {
     }
 }
 
-/// Describes the token of the request. Clients use this to test a token.
-pub(crate) fn describe_own_token(
-    api: &mut ApiContext<'_>,
-    request: &RoutedRequest<'_>,
-) -> Result<ResponseOrWait, HttpRejection> {
-    let token = api.agent_info.acl.find_token(request.request.token_secret())?;
-    let token = token.ok_or_else(|| HttpRejection::new(401, "ACL support disabled"))?;
-    let policies = token.policies.iter().map(|name| json!({ "ID": name, "Name": name }));
-    request.unindexed_reply(&json!({
-        "AccessorID": token.rules.token_name(),
-        "Description": token.rules.token_name(),
-        "Policies": policies.collect::<Vec<_>>(),
-        "Local": true,
-    }))
+fn hash_secret(secret: &str) -> TokenId {
+    Sha256::digest(secret).into()
 }
 
+/// Status 401 with this text tells clients that they need no token.
+pub(crate) fn acl_disabled_error() -> HttpRejection {
+    HttpRejection::new(401, "ACL support disabled")
+}
+
+/// The name of the built-in policy that allows everything.
+pub const MANAGEMENT_POLICY: &str = "global-management";
+/// The name of the built-in policy that allows reading everything.
+pub const READ_ONLY_POLICY: &str = "builtin/global-read-only";
 /// The name of the anonymous token. As in Consul, it also serves as that token's secret.
 pub const ANONYMOUS_TOKEN: &str = "anonymous";
+static ANONYMOUS_HASH: LazyLock<TokenId> = LazyLock::new(|| hash_secret(ANONYMOUS_TOKEN));
+/// Why an agent cannot serve the ACL API.
+pub const NO_ACL_STORE: &str = "this agent cannot store ACLs: give it an ensemble (quorate.ensemble) \
+    and a login (quorate.ensemble_auth_file), which keeps the ensemble's other clients from reading \
+    and changing the tokens. Or define the tokens in quorate.acl_files";
 /// The name of the token that may operate one agent.
 pub const RECOVERY_TOKEN: &str = "agent_recovery";
 /// The name of the token with all permissions. Usually only some agents have it.

@@ -94,9 +94,7 @@ impl ApiContext<'_> {
         };
         let options = QueryOptions::parse(request, self.agent_info)?;
         let permissions = match self.agent_info.acl.rules_for_secret(request.token_secret()) {
-            _ if request.is_from_config || routes::is_public(&request.path) => {
-                TokenPermissions::unrestricted()
-            }
+            _ if !request.needs_token() => TokenPermissions::unrestricted(),
             Ok(permissions) => permissions,
             Err(response) => return Ok(ResponseOrWait::Now(response)),
         };

@@ -30,6 +30,14 @@ impl BodyFields {
         Ok(BodyFields::new(object))
     }
 
+    /// Parses a request body that is one object, or empty.
+    pub(crate) fn parse_optional(body: &[u8]) -> Result<BodyFields, HttpRejection> {
+        if matches!(body.trim_ascii(), b"" | b"null") {
+            return Ok(BodyFields::default());
+        }
+        BodyFields::parse(body)
+    }
+
     /// Parses a request body that is an array of objects.
     pub(crate) fn parse_list(body: &[u8]) -> Result<Vec<BodyFields>, HttpRejection> {
         let mut all = BodyFields { rest: vec![(String::new(), parse_first_value(body)?)] };
@@ -77,12 +85,23 @@ impl BodyFields {
 
     /// A duration, as a string such as `10s` or as nanoseconds. A negative duration counts as 0.
     pub(crate) fn take_duration(&mut self, name: &str) -> Result<Duration, HttpRejection> {
-        self.take_with(name, "a duration such as \"10s\"", |value| {
-            let nanos = match value.as_str() {
-                Some(text) => go_duration::parse(text)?,
-                None => value.as_i64()?,
-            };
-            Some(Duration::from_nanos(u64::try_from(nanos).unwrap_or(0)))
+        Ok(Duration::from_nanos(u64::try_from(self.take_nanos(name)?).unwrap_or(0)))
+    }
+
+    /// A duration that must not be negative. `None` if it is 0.
+    pub(crate) fn take_positive_duration(
+        &mut self,
+        name: &str,
+    ) -> Result<Option<Duration>, HttpRejection> {
+        let nanos = u64::try_from(self.take_nanos(name)?);
+        let nanos = nanos.map_err(|_| wrong_type_error(name, "greater than 0"))?;
+        Ok((nanos > 0).then(|| Duration::from_nanos(nanos)))
+    }
+
+    fn take_nanos(&mut self, name: &str) -> Result<i64, HttpRejection> {
+        self.take_with(name, "a duration such as \"10s\"", |value| match value.as_str() {
+            Some(text) => go_duration::parse(text),
+            None => value.as_i64(),
         })
     }
 

@@ -1,6 +1,6 @@
 //! The types that the API exchanges with its host.
 
-use crate::acl::ANONYMOUS_TOKEN;
+use crate::acl::{ANONYMOUS_TOKEN, AgentTokenKind};
 use base::Time;
 use bytes::Bytes;
 use health::CheckDefinition;
@@ -84,11 +84,19 @@ impl<'a> ApiRequest<'a> {
         self.query.iter().find(|(other, _)| other == name).map(|(_, value)| &**value)
     }
 
+    /// Whether the request's token is checked. Otherwise even an unknown one is accepted.
+    #[must_use]
+    pub fn needs_token(&self) -> bool {
+        let public = ["/", "/v1/status/leader", "/v1/catalog/datacenters"];
+        !self.is_from_config && !public.contains(&&*self.path)
+    }
+
     /// Whether the response would be wrong on an agent that lacks its cluster's catalog. Clients
     /// wait for `/v1/status` before they query the catalog, so it counts too.
     #[must_use]
     pub fn needs_catalog(&self) -> bool {
-        let reads = ["/v1/health/", "/v1/catalog/", "/v1/coordinate/", "/v1/status/", "/v1/quorate/"];
+        let reads =
+            ["/v1/health/", "/v1/catalog/", "/v1/coordinate/", "/v1/status/", "/v1/quorate/"];
         (self.method == "GET" && reads.iter().any(|prefix| self.path.starts_with(prefix)))
             || self.path == "/v1/catalog/deregister"
     }
@@ -195,6 +203,8 @@ pub enum SideEffect {
     ForceLeave(String),
     /// Marks the failed member of the WAN pool with this name as having left.
     ForceLeaveWan(String),
+    /// Replaces one of the agent's own tokens with this secret.
+    SetAgentToken(AgentTokenKind, String),
     /// Reloads the configuration.
     Reload,
 }

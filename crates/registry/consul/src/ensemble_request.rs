@@ -234,7 +234,7 @@ pub(crate) const ROUTES: &[EnsembleRoute] = &[
 ];
 
 /// Adds the index and leader headers that clients expect.
-fn with_index_headers(mut response: ApiResponse, index: u64) -> ApiResponse {
+pub(crate) fn with_index_headers(mut response: ApiResponse, index: u64) -> ApiResponse {
     // Report at least 1: a client that passed index 0 back in its next query would never block.
     response.headers.push(("X-Consul-Index", Cow::Owned(index.max(1).to_string())));
     with_leader_headers(response)

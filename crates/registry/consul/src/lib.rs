@@ -54,7 +54,9 @@ pub use agent_info::{AgentInfo, GossipMember};
 pub use api::ApiContext;
 pub use cache::ResponseBodyCache;
 pub use contract::{ApiRequest, ApiResponse, ResponseOrWait, SideEffect, percent_decode};
-pub use ensemble_request::{BlockingQueryParams, EnsembleAction, EnsembleRequest, SessionSelector, body_too_large_response};
+pub use ensemble_request::{
+    BlockingQueryParams, EnsembleAction, EnsembleRequest, SessionSelector, body_too_large_response,
+};
 pub use external::datacenter_in_body;
 pub use filter::{Filter, FilterError};
 pub use options::no_path_to_dc_response;

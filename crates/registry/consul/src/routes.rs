@@ -1,9 +1,10 @@
 //! The routing table of the endpoints that are served from the registry: it maps a method and a
 //! path to a handler.
 //!
-//! Other endpoints are routed elsewhere. The module `stored` routes the KV, session and transaction
-//! endpoints, and `absent` lists the unsupported endpoints. The `agent` crate itself serves
-//! `/v1/agent/metrics`, `/v1/operator/keyring` and the paths under `/v1/quorate/`.
+//! Other endpoints are routed elsewhere. The module `ensemble_request` routes the KV, session and
+//! transaction endpoints, `acl` routes those for stored ACLs, and `unsupported` lists the endpoints
+//! that agents lack. The `agent` crate itself serves `/v1/agent/metrics`,
+//! `/v1/operator/keyring` and the paths under `/v1/quorate/`.
 
 use crate::api::{ApiContext, RoutedRequest};
 use crate::contract::ResponseOrWait;
@@ -45,11 +46,6 @@ pub(crate) fn find_route<'p>(method: &str, path: &'p str) -> RouteMatch<'p> {
         Some((route, _)) => RouteMatch::OtherMethod(route.method),
         None => RouteMatch::Nothing,
     }
-}
-
-/// Whether an endpoint responds to any client, even to one with an unknown token.
-pub(crate) fn is_public(path: &str) -> bool {
-    ["/v1/status/leader", "/v1/catalog/datacenters"].contains(&path)
 }
 
 const fn get(path: &'static str, endpoint: EndpointHandler) -> Route {
@@ -97,6 +93,7 @@ pub(crate) const ROUTES: &[Route] = &[
     put("/v1/catalog/register", external::register),
     put("/v1/catalog/deregister", external::deregister),
     get("/v1/acl/token/self", acl::describe_own_token),
+    put("/v1/agent/token/", acl::set_agent_token),
     get("/v1/status/leader", membership::status_leader),
     get("/v1/status/peers", membership::status_peers),
     get("/v1/coordinate/datacenters", coordinates::list_wan_coordinates),

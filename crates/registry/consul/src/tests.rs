@@ -3,6 +3,7 @@
 mod access;
 mod reading;
 mod stored;
+mod stored_acls;
 mod waiting;
 mod writing;
 

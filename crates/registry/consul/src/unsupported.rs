@@ -4,7 +4,7 @@
 //! These endpoints return an HTTP status that clients treat as an error. They never return 404,
 //! because clients treat that as a missing key.
 
-use crate::acl::TokenStore;
+use crate::acl::{TokenStore, acl_disabled_error};
 use crate::rejection::HttpRejection;
 
 /// The error for a path that Consul serves and this agent does not.
@@ -16,12 +16,10 @@ pub(crate) fn unsupported_endpoint_error(path: &str, store: &TokenStore) -> Opti
     let (_, status, what) = UNSUPPORTED_ENDPOINTS
         .iter()
         .find(|(paths, ..)| paths.iter().any(|start| is_below(start)))?;
-    // Status 401 with this text tells clients that they need no token. That is untrue if access
-    // control is on, so respond with 501 in that case.
-    Some(match what.strip_prefix("ACL support disabled: ").filter(|_| store.is_enabled()) {
-        Some(what) => HttpRejection::new(501, what),
-        None => HttpRejection::new(*status, *what),
-    })
+    if is_below("/v1/acl") && !store.is_enabled() {
+        return Some(acl_disabled_error());
+    }
+    Some(HttpRejection::new(*status, *what))
 }
 
 /// The path prefixes of each unsupported feature, with the status and the message.
@@ -50,9 +48,23 @@ pub(crate) const UNSUPPORTED_ENDPOINTS: &[(&[&str], u16, &str)] = &[
          `filter`",
     ),
     (
-        &["/v1/acl", "/v1/agent/token"],
-        401,
-        "ACL support disabled: tokens and policies are defined in this agent's files, not over HTTP",
+        &[
+            "/v1/acl/login",
+            "/v1/acl/logout",
+            "/v1/acl/oidc",
+            "/v1/acl/auth-method",
+            "/v1/acl/auth-methods",
+            "/v1/acl/binding-rule",
+            "/v1/acl/binding-rules",
+        ],
+        501,
+        "auth methods are not supported: create a token for each workload with PUT /v1/acl/token, \
+         or with Vault's Consul secrets engine",
+    ),
+    (
+        &["/v1/acl"],
+        501,
+        "this ACL endpoint is not supported: use /v1/acl/token, /v1/acl/policy and /v1/acl/role",
     ),
     (
         &[
@@ -77,9 +89,15 @@ pub(crate) const UNSUPPORTED_ENDPOINTS: &[(&[&str], u16, &str)] = &[
          with `--wan`",
     ),
     (
-        &["/v1/operator", "/v1/snapshot"],
+        &["/v1/snapshot"],
         501,
-        "agents have no Raft servers to operate: each agent saves its own state",
+        "Consul's snapshots are not supported: keys, sessions and ACLs are in the ensemble, so use \
+         `quorate backup` and `quorate restore`",
+    ),
+    (
+        &["/v1/operator"],
+        501,
+        "agents have no Raft servers to operate: use `quorate ensemble` for the ensemble",
     ),
     (
         &["/v1/agent/monitor", "/v1/agent/host", "/v1/internal"],

@@ -4,7 +4,8 @@
 //!
 //! A run injects faults for a minute, and then all agents must converge. After that, a second agent
 //! starts under a name that is in use, and an operator prunes a failed agent. Last, two other
-//! datacenters with ACLs go through faults and changes of their configuration.
+//! datacenters with ACLs go through faults and changes of their configuration, and a
+//! fourth through changes of the tokens in its ensemble.
 //!
 //! | invariant | meaning |
 //! |---|---|
@@ -19,6 +20,10 @@
 //! | `access.read`, `access.forward` | no response has more than the caller's token may read |
 //! | `access.default` | all agents come to deny by default if one does |
 //! | `access.off` | ACLs can be turned off again |
+//! | `token.read`, `token.status` | a response has no more than a stored token may read, by a state of the ACLs that the agent has learned; expiry and the down policy hold; an unknown token gets 403 only from an agent that reaches the ensemble |
+//! | `token.write`, `token.convergence` | valid changes are accepted, and reach every agent |
+//! | `catalog.none` | a response omits no service that the token may read, also on an agent that has lost its data |
+//! | `catalog.founding` | the agents of a new cluster come to answer queries |
 //!
 //! The ensemble is modelled as a map of sessions that every agent can always reach. The first host
 //! never crashes. Its agent is one of the reapers, which end the sessions of other agents.
@@ -28,6 +33,8 @@ mod clients;
 mod process;
 mod run;
 mod sessions;
+mod token_model;
+mod token_run;
 
 pub use process::{AgentProcess, TRACED_SERVICE, send_http_request, write_service_note};
 pub use run::{Coverage, SeedReport, simulate};

@@ -25,6 +25,7 @@ fn agents_survive_faults() {
     let all = run(0..24);
     let Coverage { restarts, guarded, external, ended, inherited, .. } = all;
     assert!(inherited > 1000, "{all}");
+    assert!(all.without_catalog > 1000 && all.without_quorum > 500, "{all}");
     assert!(restarts > 50 && guarded > 50 && external > 300 && ended > 100, "{all}");
 }
 

@@ -246,6 +246,12 @@ pub struct AclConfig {
     pub enabled: Option<bool>,
     /// The decision if no rule matches.
     pub default_policy: Option<DefaultPolicy>,
+    /// What stored tokens may do while the agent cannot reach the ensemble.
+    pub down_policy: Option<consul::acl::DownPolicy>,
+    /// How long after the last contact with the ensemble that policy applies.
+    pub token_ttl: Option<Duration>,
+    /// Whether the agent saves the tokens that clients set for it.
+    pub enable_token_persistence: Option<bool>,
     /// Whether listing keys needs the `list` permission.
     pub enable_key_list_policy: Option<bool>,
     /// `tokens.initial_management`: a token with all permissions.

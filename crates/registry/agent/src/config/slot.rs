@@ -14,6 +14,7 @@ use crate::config::sockaddr;
 use crate::config::watches::{self, WatchConfig};
 use base64::Engine;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
+use consul::acl::DownPolicy;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -57,6 +58,7 @@ pub(crate) enum TypedFieldRef<'a> {
     Level(&'a mut Option<LogLevel>),
     Strategy(&'a mut Option<RecursorStrategy>),
     Policy(&'a mut Option<DefaultPolicy>),
+    DownPolicy(&'a mut Option<DownPolicy>),
     Version(&'a mut Option<TlsVersion>),
     Texts(&'a mut Vec<String>),
     Hosts(&'a mut Vec<String>),
@@ -131,6 +133,7 @@ impl TypedFieldRef<'_> {
             TypedFieldRef::Level(to) => *to = given.map(parse_log_level).transpose()?,
             TypedFieldRef::Strategy(to) => *to = given.map(parse_recursor_strategy).transpose()?,
             TypedFieldRef::Policy(to) => *to = Some(parse_default_policy(field)?),
+            TypedFieldRef::DownPolicy(to) => *to = given.map(parse_down_policy).transpose()?,
             TypedFieldRef::Version(to) => {
                 *to = given.map(|field| parse_tls_version(field, warnings)).transpose()?
             }
@@ -156,9 +159,7 @@ impl TypedFieldRef<'_> {
 
 fn parse_uuid(field: &ConfigField<'_>) -> Result<String, ConfigDiagnostic> {
     let text = field.text()?.to_ascii_lowercase();
-    let is_valid = text.split('-').map(str::len).eq([8, 4, 4, 4, 12])
-        && text.chars().all(|c| c == '-' || c.is_ascii_hexdigit());
-    is_valid.then_some(text).ok_or_else(|| field.message("expected a UUID"))
+    consul::acl::is_uuid(&text).then_some(text).ok_or_else(|| field.message("expected a UUID"))
 }
 
 fn parse_datacenter(field: &ConfigField<'_>) -> Result<String, ConfigDiagnostic> {
@@ -308,6 +309,12 @@ fn parse_recursor_strategy(field: &ConfigField<'_>) -> Result<RecursorStrategy, 
 
 fn parse_default_policy(field: &ConfigField<'_>) -> Result<DefaultPolicy, ConfigDiagnostic> {
     Ok([DefaultPolicy::Allow, DefaultPolicy::Deny][field.choice_index(&["allow", "deny"])?])
+}
+
+fn parse_down_policy(field: &ConfigField<'_>) -> Result<DownPolicy, ConfigDiagnostic> {
+    use DownPolicy::{Allow, Deny, ExtendCache};
+    let index = field.choice_index(&["extend-cache", "async-cache", "deny", "allow"])?;
+    Ok([ExtendCache, ExtendCache, Deny, Allow][index])
 }
 
 fn parse_tls_version(

@@ -59,7 +59,10 @@ fn each_key_works_or_gives_one_message() {
         ("enable_script_checks = true", "enable_script_checks"),
         ("acl { tokens { default = \"t\" } }", "acl.tokens.default"),
         ("acl { enabled = true }", "acl.enabled"),
-        ("acl_datacenter = \"a\" acl_default_policy = \"deny\" acl_ttl = \"1s\"", "acl_ttl"),
+        (
+            "acl_datacenter = \"a\" acl_default_policy = \"deny\" acl { role_ttl = \"1s\" }",
+            "acl.role_ttl",
+        ),
         ("tls_min_version = \"tls10\"", "tls_min_version"),
         ("addresses { http = \"unix:///s 127.0.0.1\" }", "addresses.http"),
         ("addresses { http = \"unix:///s\" }", "error addresses.http"),

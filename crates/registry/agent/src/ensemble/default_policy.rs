@@ -10,6 +10,10 @@ impl EnsembleClient {
     /// agent's.
     pub(super) async fn sync_policy_epoch(&self, client: &Client) -> Result<u32, Error> {
         let path = &self.0.policy_path;
+        if self.0.host.acl().has_tokens_in_files() {
+            // This keeps refusing a bootstrap while the agents with those files are down.
+            client.create_all(&self.0.layout.acl_files_marker_path()).await?;
+        }
         loop {
             let (synced, found) = (client.sync(path), client.get(path));
             synced.await?;

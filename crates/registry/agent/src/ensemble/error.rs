@@ -19,6 +19,14 @@ pub(super) enum EnsembleError {
     Check(String),
     #[error("the token lacks a permission")]
     Denied(ApiResponse),
+    #[error(
+        "the agents' znodes are open to other clients of the ensemble, who could read and change \
+         the tokens: give all agents the same login and a path of their own, or set \
+         quorate.ensemble_acl = [\"auth::cdrwa\"]"
+    )]
+    OpenZnodes,
+    #[error("the znode {0} was not written by an agent")]
+    Unreadable(String),
 }
 
 impl EnsembleError {
@@ -45,9 +53,10 @@ impl EnsembleError {
             EnsembleError::TooMuch(_) | EnsembleError::TooLarge(_) => {
                 ApiResponse::text(413, &self.to_string())
             }
-            EnsembleError::Busy | EnsembleError::Check(_) => {
-                ApiResponse::text(500, &self.to_string())
-            }
+            EnsembleError::Busy
+            | EnsembleError::Check(_)
+            | EnsembleError::OpenZnodes
+            | EnsembleError::Unreadable(_) => ApiResponse::text(500, &self.to_string()),
         }
     }
 }

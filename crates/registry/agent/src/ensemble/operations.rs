@@ -262,7 +262,7 @@ fn build_multi(writes: &[PlannedWrite]) -> (Transaction, usize) {
 }
 
 /// The zxid of the transaction that produced a result.
-fn result_zxid(result: &OpResult) -> Option<u64> {
+pub(super) fn result_zxid(result: &OpResult) -> Option<u64> {
     match result {
         OpResult::Created(_, stat) | OpResult::Set(stat) => Some(to_unsigned(stat.mzxid)),
         OpResult::Deleted | OpResult::Checked => None,
@@ -284,7 +284,7 @@ pub(super) fn to_unsigned(number: i64) -> u64 {
 }
 
 /// How many attempts may end in a conflict before the request fails.
-const ATTEMPTS_MAX: usize = 50;
+pub(super) const ATTEMPTS_MAX: usize = 50;
 /// How many times a list is read before an inconsistent result is accepted. Such a result mixes
 /// data from before and after a concurrent write.
 const READS_MAX: usize = 4;

@@ -2,7 +2,9 @@
 
 use super::GossipHost;
 use crate::clock::wall_time;
+use consul::acl::StoredAcls;
 use std::io;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// Which changes must be saved now.
@@ -49,6 +51,7 @@ impl GossipHost {
         while self.0.store.is_some() {
             self.0.unsaved.notified().await;
             self.save_own_state(SaveScope::Everything).await;
+            self.save_acl_copy().await;
             tokio::time::sleep(SAVE_INTERVAL_MIN).await;
         }
     }
@@ -75,11 +78,38 @@ impl GossipHost {
         }
     }
 
+    /// Makes the agent accept the ensemble's tokens, starting with those that it has saved.
+    pub(crate) fn load_acl_copy(&self, datacenter: &str) {
+        let saved = self.0.store.as_ref().and_then(|dir| dir.load_acl_copy(datacenter));
+        let copy = saved.unwrap_or_else(|| StoredAcls::new(datacenter));
+        self.with_core(|core, now, _| core.attach_stored_acls(now, copy));
+    }
+
+    /// Has the copy of the ACLs saved in the background.
+    pub(crate) fn schedule_acl_save(&self) {
+        self.0.has_unsaved_acls.store(true, Ordering::SeqCst);
+        self.0.unsaved.notify_one();
+    }
+
+    /// Saves the copy of the ACLs if it has changed.
+    pub(crate) async fn save_acl_copy(&self) {
+        let Some(dir) = self.0.store.clone() else { return };
+        let _turn = self.0.own_saved.lock().await;
+        let is_due = self.0.has_unsaved_acls.swap(false, Ordering::SeqCst);
+        let Some(copy) = self.acl().stored.clone().filter(|_| is_due) else { return };
+        let saved = tokio::task::spawn_blocking(move || dir.save_acl_copy(&copy)).await;
+        if let Err(error) = saved.map_err(io::Error::other).flatten() {
+            tracing::warn!(%error, "the copy of the ACLs could not be saved");
+            self.schedule_acl_save();
+        }
+    }
+
     /// Saves the registry's current state. Returns whether that succeeded.
     pub(super) async fn save_registry(&self) -> bool {
         let Some(dir) = self.0.store.clone() else { return false };
         // After a restart, the file counts as a copy of the catalog.
-        let state = self.with_registry(|it, _, _| it.has_catalog().then(|| it.snapshot(wall_time())));
+        let state =
+            self.with_registry(|it, _, _| it.has_catalog().then(|| it.snapshot(wall_time())));
         let Some(state) = state else { return false };
         let saved = tokio::task::spawn_blocking(move || dir.save_registry(&state)).await;
         match saved.map_err(io::Error::other).flatten() {

@@ -24,6 +24,8 @@ pub enum ResourceKind {
     Keyring,
     /// Operations on the whole cluster. They have no name.
     Operator,
+    /// The tokens, policies and roles in the ensemble. They have no name.
+    Acl,
 }
 
 /// Which names a rule applies to.
@@ -61,10 +63,8 @@ impl Policy {
     /// all services.
     #[must_use]
     pub fn for_service_identity(name: &str) -> Policy {
-        let mut policy = Policy::default();
+        let mut policy = Policy::for_discovery();
         policy.grant(ResourceKind::Service, NameMatch::Exact, name, AccessLevel::Write);
-        policy.grant(ResourceKind::Service, NameMatch::Prefix, "", AccessLevel::Read);
-        policy.grant(ResourceKind::Node, NameMatch::Prefix, "", AccessLevel::Read);
         policy
     }
 
@@ -74,6 +74,14 @@ impl Policy {
         let mut policy = Policy::default();
         policy.grant(ResourceKind::Node, NameMatch::Exact, name, AccessLevel::Write);
         policy.grant(ResourceKind::Service, NameMatch::Prefix, "", AccessLevel::Read);
+        policy
+    }
+
+    /// The policy of Consul's template for DNS: read all nodes and services.
+    pub(super) fn for_discovery() -> Policy {
+        let mut policy = Policy::default();
+        policy.grant(ResourceKind::Service, NameMatch::Prefix, "", AccessLevel::Read);
+        policy.grant(ResourceKind::Node, NameMatch::Prefix, "", AccessLevel::Read);
         policy
     }
 
@@ -112,10 +120,24 @@ impl Policy {
             (None, true) if name_match == NameMatch::Exact => {
                 self.grant(resource, NameMatch::Prefix, "", access)
             }
+            // Version 1.0 accepted any form of this rule. The others still have no effect.
+            _ if resource == ResourceKind::Acl => {}
             (None, false) => return Err(format!("expected {word} \"NAME\" {{ policy = … }}")),
             (_, true) => return Err(format!("expected {kind} = \"read\", \"write\" or \"deny\"")),
         }
         Ok(())
+    }
+
+    /// The rules, each as the arguments of [`Policy::add_rule`].
+    pub(super) fn to_rules(&self) -> Vec<(String, Option<String>, String)> {
+        let rules = self.0.iter().map(|((resource, name_match, name), access)| {
+            let name = (*resource < ResourceKind::Keyring).then(|| name.clone());
+            let is_prefix = name.is_some() && *name_match == NameMatch::Prefix;
+            let suffix = if is_prefix { "_prefix" } else { "" };
+            let word = format!("{}{suffix}", RESOURCES[*resource as usize].0);
+            (word, name, format!("{access:?}").to_lowercase())
+        });
+        rules.collect()
     }
 
     pub(super) fn grant(
@@ -131,7 +153,7 @@ impl Policy {
 }
 
 /// The resources by their names in rules, in the order of the enum.
-pub(super) const RESOURCES: [(&str, ResourceKind); 7] = [
+pub(super) const RESOURCES: [(&str, ResourceKind); 8] = [
     ("agent", ResourceKind::Agent),
     ("key", ResourceKind::Key),
     ("node", ResourceKind::Node),
@@ -139,6 +161,7 @@ pub(super) const RESOURCES: [(&str, ResourceKind); 7] = [
     ("session", ResourceKind::Session),
     ("keyring", ResourceKind::Keyring),
     ("operator", ResourceKind::Operator),
+    ("acl", ResourceKind::Acl),
 ];
 /// The resources of Consul that agents do not have.
-const UNSUPPORTED_RESOURCES: [&str; 6] = ["acl", "event", "identity", "mesh", "peering", "query"];
+const UNSUPPORTED_RESOURCES: [&str; 5] = ["event", "identity", "mesh", "peering", "query"];

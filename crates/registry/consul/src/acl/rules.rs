@@ -42,6 +42,8 @@ impl TokenPermissions {
         }
         let default = if allows_by_default { AccessLevel::Write } else { AccessLevel::Deny };
         let mut all = Policy::for_all_resources(default);
+        // As in Consul, the default policy never lets a token manage other tokens.
+        all.grant(ResourceKind::Acl, NameMatch::Prefix, "", AccessLevel::Deny);
         all.0.extend(merged.0);
         let mut rules: [ResourceRules; RESOURCES.len()] = Default::default();
         for ((resource, name_match, name), access) in all.0 {
@@ -61,7 +63,7 @@ impl TokenPermissions {
         TokenPermissions { name: name.to_owned(), tables: rules, view }
     }
 
-    /// Rules that allow everything. They apply to all requests while access control is off, and
+    /// Rules that allow everything but managing ACLs. They apply to all requests while access control is off, and
     /// always to the operator's own files.
     #[must_use]
     pub fn unrestricted() -> &'static Arc<TokenPermissions> {
@@ -78,8 +80,10 @@ impl TokenPermissions {
     }
 
     /// The rules in a form that every release must keep, because agents compare its checksum.
+    /// It leaves out the rule for ACLs, as version 1.0 does.
     pub(super) fn canonical_text(&self) -> String {
-        let rules = self.tables.iter().zip(RESOURCES).flat_map(|(resource_rules, (kind, _))| {
+        let tables = self.tables[..ResourceKind::Acl as usize].iter();
+        let rules = tables.zip(RESOURCES).flat_map(|(resource_rules, (kind, _))| {
             let exact = resource_rules.exact.iter().map(|(name, access)| ("", name, access));
             let prefixes =
                 resource_rules.prefixes.iter().map(|(name, access)| ("_prefix", name, access));

@@ -1,17 +1,19 @@
 //! The paths of the znodes.
 //!
 //! ```text
-//! ROOT/keys/config+/db+/url    the key `config/db/url`
-//! ROOT/sessions/ID             a session
-//! ROOT/agents/AGENT@NUMBER     ephemeral: the gossip address of an agent, for each of its
-//! connections ROOT/held/ID/KEY             a key that this session has locked; stays until it is
-//! released ROOT/delays/KEY              the key's lock delay, counted from this znode's last write
-//! ROOT/marks/NUMBER            written whenever a key that hashes to this number is deleted
-//! ROOT/marks/folders           written before a directory of keys is created ROOT/clock
-//! written to learn the ensemble's time ROOT/janitor                 the election of the agent that
-//! cleans up after other agents ROOT/reapers                 the semaphore of the agents that end
-//! the sessions of other agents ROOT/policy/DATACENTER       a counter that is odd while the
-//! datacenter denies requests by default
+//! ROOT/keys/config+/db+/url  the key `config/db/url`
+//! ROOT/sessions/ID           a session
+//! ROOT/agents/AGENT@NUMBER   ephemeral: an agent's gossip address, for each of its connections
+//! ROOT/held/ID/KEY           a key that this session has locked; stays until it is released
+//! ROOT/delays/KEY            the key's lock delay, counted from this znode's last write
+//! ROOT/marks/NUMBER          written whenever a key that hashes to this number is deleted
+//! ROOT/marks/folders         written before a directory of keys is created
+//! ROOT/clock                 written to learn the ensemble's time
+//! ROOT/janitor               the election of the agent that cleans up after other agents
+//! ROOT/reapers               the semaphore of the agents that end the sessions of other agents
+//! ROOT/policy/DATACENTER     a counter that is odd while the datacenter denies by default
+//! ROOT/policy/+acls/KIND-ID  a token, a policy or a role
+//! ROOT/policy/+files         exists once any agent has had tokens in its files
 //! ```
 //!
 //! A znode that is deleted and recreated restarts at version 0. The version alone therefore does
@@ -197,6 +199,19 @@ impl ZnodeLayout {
     #[must_use]
     pub fn policy_epoch_path(&self, datacenter: &str) -> String {
         format!("{}/policy/{}", self.root, escape(datacenter))
+    }
+
+    /// The head of the stored ACLs. It is below `policy`, because agents of version 1.0 protect
+    /// only the children of the root that they know.
+    #[must_use]
+    pub fn acl_head_path(&self) -> String {
+        format!("{}/policy/+acls", self.root)
+    }
+
+    /// The znode that exists once any agent has had tokens in its files.
+    #[must_use]
+    pub fn acl_files_marker_path(&self) -> String {
+        format!("{}/policy/+files", self.root)
     }
 
     /// The parent of the znodes that show which agents are connected. It is not part of

@@ -289,9 +289,9 @@ fn dns_and_bridges_see_only_what_their_token_may_read() {
     store.add_token(Some("t"), "test", &[("p", &policy("node a read, service web read"))]);
     store.bridge_secret = Some("t".to_owned());
     let permissions = store.bridge_permissions();
-    assert!(permissions.can_see("a", Some("web")));
-    assert!(!permissions.can_see("b", Some("web")));
-    assert!(!permissions.can_see("a", Some("db")));
+    assert!(permissions.unwrap().can_see("a", Some("web")));
+    assert!(!permissions.unwrap().can_see("b", Some("web")));
+    assert!(!permissions.unwrap().can_see("a", Some("db")));
     assert!(!store.rules_for_token(&store.token_id(Some("revoked"))).can_see("a", None));
 }
 

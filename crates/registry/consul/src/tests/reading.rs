@@ -506,6 +506,8 @@ fn agents() {
 #[test]
 fn unsupported_endpoints_suggest_an_alternative() {
     let mut agent = Agent::new();
+    assert_eq!(agent.ask("PUT", "/v1/acl/login", "").status, 401, "ACLs are off");
+    agent.site.acl = crate::acl::TokenStore::new(true).into();
     for (paths, status, why) in UNSUPPORTED_ENDPOINTS {
         for path in *paths {
             for method in ["GET", "PUT", "DELETE"] {

@@ -202,7 +202,13 @@ impl Replica {
     ) {
         let Some(mut round) = self.anti_entropy.running.remove(&call) else { return };
         match answer.and_then(|bytes| message::decode_response(bytes)) {
-            Some(AntiEntropyResponse::Differ { buckets, owners, buried: owner, is_whole, lacks_catalog }) => {
+            Some(AntiEntropyResponse::Differ {
+                buckets,
+                owners,
+                buried: owner,
+                is_whole,
+                lacks_catalog,
+            }) => {
                 round.is_whole = is_whole;
                 round.has_catalog = !lacks_catalog;
                 self.apply_deltas(now, &[], &owner, changes);

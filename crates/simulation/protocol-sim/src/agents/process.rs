@@ -3,8 +3,8 @@
 use crate::gossip::GossipCluster;
 use crate::gossip::host::{GossipProgram, address};
 use agent_core::{
-    AgentCore, ExpectedPeers, FileRegistration, Output, ReloadableConfig, SavedAgentState, SavedStateVersions,
-    SessionExpiryTracker, StartupSettings,
+    AgentCore, ExpectedPeers, FileRegistration, Output, ReloadableConfig, SavedAgentState,
+    SavedStateVersions, SessionExpiryTracker, StartupSettings,
 };
 use base::{Machine, Time, WallTime};
 use consul::acl::TokenStore;

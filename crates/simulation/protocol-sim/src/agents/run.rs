@@ -5,6 +5,7 @@ use super::acl_run::CrossDatacenterDenyRun;
 use super::clients::{RegistryWorkload, query_registry};
 use super::process::{AgentProcess, send_http_request};
 use super::sessions::SessionStoreModel;
+use super::token_run::StoredTokenRun;
 use crate::gossip::host::{GossipProgram, HostStatus, address};
 use crate::gossip::{GossipCluster, NotificationKind};
 use base::{Rng, Time};
@@ -37,11 +38,15 @@ pub struct Coverage {
     pub ended: u64,
     /// How often a client met an agent that denied only because its cluster does.
     pub inherited: u64,
+    /// How often an agent refused a query because it lacked the catalog.
+    pub without_catalog: u64,
+    /// How often a stored token worked on an agent that could not reach the ensemble.
+    pub without_quorum: u64,
 }
 
 impl sim_kit::CoverageCounters for Coverage {
     fn add(&mut self, other: &Coverage) {
-        sim_kit::add_fields!(self, other: runs faults restarts guarded external sessions ended inherited);
+        sim_kit::add_fields!(self, other: runs faults restarts guarded external sessions ended inherited without_catalog without_quorum);
     }
 }
 
@@ -50,7 +55,9 @@ impl fmt::Display for Coverage {
         let Coverage { faults, restarts, guarded, external, sessions, ended, inherited, .. } = self;
         write!(f, "faults {faults}, restarts from disk {restarts}, guarded results {guarded}, ")?;
         write!(f, "external services {external}, sessions {sessions}, of which ended {ended}, ")?;
-        write!(f, "inherited defaults {inherited}")
+        write!(f, "inherited defaults {inherited}, ")?;
+        write!(f, "queries without a catalog {}, ", self.without_catalog)?;
+        write!(f, "reads without a quorum {}", self.without_quorum)
     }
 }
 
@@ -93,6 +100,14 @@ pub fn simulate(mut input: sim_kit::RunContext) -> SeedReport {
         trace = traced.east.trace;
         violation
     });
+    let mut tokens = StoredTokenRun::new(seed, sim_kit::Trace::default());
+    let violation = violation.or_else(|| {
+        tokens.run().err()?;
+        let mut traced = StoredTokenRun::new(seed, std::mem::take(&mut trace));
+        let violation = traced.run().err();
+        trace = traced.cluster.trace;
+        violation
+    });
     let CrossDatacenterDenyRun { east, inherited_deny_count, .. } = datacenters;
     let (guarded, external) = (workload.guard_active_count, workload.external_service_count());
     let (sessions, ended) = (model.created, model.ended);
@@ -104,11 +119,13 @@ pub fn simulate(mut input: sim_kit::RunContext) -> SeedReport {
         sessions,
         ended,
         inherited: inherited_deny_count,
+        without_catalog: tokens.catalog_refusals,
+        without_quorum: tokens.offline_reads,
         ..coverage
     };
     input.into_report(
         cluster.now + east.now.since(Time::ZERO),
-        cluster.hash ^ east.hash,
+        cluster.hash ^ east.hash ^ tokens.cluster.hash,
         violation,
         coverage,
     )

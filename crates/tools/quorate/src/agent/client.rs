@@ -1,11 +1,13 @@
 //! The commands that query or control a running agent through its HTTP API.
 
-use agent::{InstanceExplanation, percent_encode};
+use agent::{AclImportReport, InstanceExplanation, percent_encode};
 use clap::{Args, Subcommand, ValueEnum};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde_json::json;
 use std::collections::BTreeMap;
 use std::io::{self, Write};
+use std::path::PathBuf;
 use std::time::Duration;
 use web::http::{Method, Request};
 
@@ -51,6 +53,16 @@ pub(super) enum Command {
     Leave(AgentApiFlags),
     /// Make an agent reload its configuration, as SIGHUP does
     Reload(AgentApiFlags),
+    /// Copy the tokens, policies and roles of a Consul datacenter, with their ids and secrets
+    ///
+    /// Run it again to copy later changes. It then also deletes earlier imports that Consul no
+    /// longer has. Both tokens need `acl = "write"`.
+    ImportAcls {
+        #[command(flatten)]
+        consul: ConsulFlags,
+        #[command(flatten)]
+        agent: AgentApiFlags,
+    },
     /// Remove a failed agent and its services from the catalog
     ForceLeave {
         /// Also remove it from the list of members
@@ -74,6 +86,26 @@ pub(super) struct AgentApiFlags {
     /// Print JSON
     #[arg(long)]
     json: bool,
+}
+
+/// The Consul to import from.
+#[derive(Debug, Args)]
+pub(super) struct ConsulFlags {
+    /// Address of Consul's HTTP API
+    #[arg(long, value_name = "HOST:PORT | URL")]
+    consul: String,
+    /// File with a token for Consul
+    #[arg(long, value_name = "FILE")]
+    consul_token_file: PathBuf,
+    /// PEM file with the CAs of Consul's certificate
+    #[arg(long, value_name = "FILE")]
+    consul_tls_ca: Option<PathBuf>,
+    /// PEM file with a client certificate for Consul
+    #[arg(long, value_name = "FILE")]
+    consul_tls_cert: Option<PathBuf>,
+    /// PEM file with that certificate's private key
+    #[arg(long, value_name = "FILE", requires = "consul_tls_cert")]
+    consul_tls_key: Option<PathBuf>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -129,13 +161,14 @@ pub(super) fn run(command: &Command, out: &mut impl Write) -> Result<(), BoxErro
                 KeyringAction::Use => Method::PUT,
                 KeyringAction::Remove => Method::DELETE,
             };
-            let body = serde_json::json!({ "Key": key }).to_string();
+            let body = json!({ "Key": key }).to_string();
             agent.request(method, KEYRING_PATH, &body).map(drop)
         }
         Command::Keys { agent, .. } => agent.print_endpoint(KEYRING_PATH, out, print_keys),
         Command::Join { address, agent } => {
             agent.put(&format!("/v1/agent/join/{}", percent_encode(address)))
         }
+        Command::ImportAcls { consul, agent } => import_acls(consul, agent, out),
         Command::Leave(agent) => agent.put("/v1/agent/leave"),
         Command::Reload(agent) => agent.put("/v1/agent/reload"),
         Command::ForceLeave { prune, name, agent } => {
@@ -167,13 +200,61 @@ impl AgentApiFlags {
     }
 
     fn request(&self, method: Method, path: &str, body: &str) -> Result<String, BoxError> {
-        let request = Request::builder().method(method).uri(path).body(body.to_owned())?;
-        let answer =
-            self.credentials.build_client(&self.http, None)?.send_with_notice(request, TIMEOUT);
-        let answer =
-            answer.map_err(|error| format!("no agent responds at {}: {error}", self.http))?;
-        let (status, text) = (answer.status, answer.text()?);
-        if status.is_success() { Ok(text) } else { Err(text.trim_end().into()) }
+        let client = self.credentials.build_client(&self.http, None)?;
+        match send_request(&client, &self.http, method, path, body)? {
+            (200..300, text) => Ok(text),
+            (_, text) => Err(text.into()),
+        }
+    }
+}
+
+/// Returns the status and the body of the response.
+fn send_request(
+    client: &web::Client,
+    address: &str,
+    method: Method,
+    path: &str,
+    body: &str,
+) -> Result<(u16, String), String> {
+    let request = Request::builder().method(method).uri(path).body(body.to_owned());
+    let answer = client.send_with_notice(request.map_err(|error| error.to_string())?, TIMEOUT);
+    let answer = answer.map_err(|error| format!("no agent responds at {address}: {error}"))?;
+    let status = answer.status.as_u16();
+    Ok((status, answer.text().map_err(|error| error.to_string())?.trim_end().to_owned()))
+}
+
+fn import_acls(
+    from: &ConsulFlags,
+    to: &AgentApiFlags,
+    out: &mut impl Write,
+) -> Result<(), BoxError> {
+    let identity = [from.consul_tls_cert.clone(), from.consul_tls_key.clone()];
+    let token_file = Some(from.consul_token_file.clone());
+    let consul = web::ClientFlags::from_files(from.consul_tls_ca.clone(), identity, token_file);
+    let consul = consul.build_client(&from.consul, None)?;
+    let agent = to.credentials.build_client(&to.http, None)?;
+    let AclImportReport { imported: [policies, roles, tokens], deleted, problems } =
+        agent::import_acls(
+            &|method, path, body| send_request(&consul, &from.consul, method, path, body),
+            &|method, path, body| send_request(&agent, &to.http, method, path, body),
+        )?;
+    if to.json {
+        let imported = json!({ "policies": policies, "roles": roles, "tokens": tokens });
+        writeln!(
+            out,
+            "{}",
+            json!({ "imported": imported, "deleted": deleted, "problems": problems })
+        )?;
+    } else {
+        writeln!(out, "imported: policies {policies}, roles {roles}, tokens {tokens}")?;
+        writeln!(out, "deleted, because Consul no longer has them: {deleted}")?;
+        for problem in &problems {
+            writeln!(out, "left out: {}", escape_controls(problem))?;
+        }
+    }
+    match problems.len() {
+        0 => Ok(()),
+        count => Err(format!("the agent has refused {count} of Consul's records").into()),
     }
 }
 

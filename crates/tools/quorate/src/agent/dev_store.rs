@@ -38,6 +38,11 @@ impl DevStore {
         let version = crate::version::full_version();
         let server = Server::start(config, server::Options { workers: 1, version, dialer: None })?;
         options.ensemble = Some(server.address().to_string());
+        if options.config.acl.enabled == Some(true) {
+            // An agent stores tokens only in znodes that it can protect.
+            let identity = agent::config::Secret(format!("agent:{}", agent::new_id()));
+            options.login.identities.push(("digest".to_owned(), identity));
+        }
         tracing::info!("-dev: keys and sessions are kept only until this agent exits");
         Ok(Some(DevStore { server, _directory: directory }))
     }

@@ -44,6 +44,9 @@ fn an_agent_never_has_a_weaker_default_than_its_cluster() {
 
     drop(lax);
     server.stop(Signal::TERM);
+    eventually("the catalog is saved", || {
+        (!bare.path("data/quorate/registry").exists()).then(String::new)
+    });
     bare.stop(Signal::KILL);
     bare.start();
     assert!(is_closed(&bare), "a restart without the cluster");
@@ -52,7 +55,11 @@ fn an_agent_never_has_a_weaker_default_than_its_cluster() {
     assert!(!second.get("operator/keyring").contains("200 OK"), "two new agents are no cluster");
     drop(second);
     assert_eq!(status(&new.get("kv/password")), "403", "the ensemble knows the default");
-    assert!(is_closed(&new));
+    assert_eq!(
+        ["operator/keyring", "catalog/services"].map(|it| status(&new.get(it)).to_owned()),
+        ["403", "500"]
+    );
+    assert_eq!(new.resolve("db.service.consul"), "ServerFailure");
     drop(new);
     let other_path = bare
         .read("conf/more.hcl")
@@ -182,9 +189,9 @@ fn an_agent_that_has_not_joined_does_not_run_the_bridge() {
     let bridge =
         format!("quorate {{ consul_bridge {{ url = \"http://127.0.0.1:{}\" }} }}\n", consul.http);
     let lone = Agent::started("lone", &format!("{bridge}{}", seed.join()));
-    lone.shows("agent/metrics?format=prometheus", "partial 0", true);
-    // The bridge looks for its turn once a second.
-    std::thread::sleep(std::time::Duration::from_secs(2));
+    // The registry counts as partial for ten seconds, and the bridge looks for its turn once a second.
+    std::thread::sleep(std::time::Duration::from_secs(12));
+    lone.shows("agent/metrics?format=prometheus", "partial 1", true);
     assert!(!lone.read("log").contains("now runs the bridge"));
     seed.start();
     lone.logs("now runs the bridge");

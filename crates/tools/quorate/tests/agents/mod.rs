@@ -5,6 +5,8 @@ mod cluster_access;
 mod configuration;
 mod dev;
 mod failures;
+mod startup;
+mod stored_acls;
 
 use crate::command;
 use rustix::process::Signal;

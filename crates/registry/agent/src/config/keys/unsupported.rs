@@ -22,7 +22,6 @@ const NO_MESH: &str = "Quorate has no service mesh";
 const NO_GRPC: &str = "the agent has no gRPC API";
 const NO_CACHE: &str = "each agent responds from its own replica, without a cache";
 const NO_UI: &str = "the agent does not serve Consul's web interface";
-const LOCAL_ACLS: &str = "each agent reads tokens and policies from its own files";
 const RETRY_JOIN_REASON: &str = "the agent retries its join addresses forever, on its own schedule";
 const QUERY_TIME: &str = "the default and the limit of a blocking query's wait time are fixed";
 const NO_SYSLOG: &str = "the agent does not log to syslog; use log_file or the service manager";
@@ -90,13 +89,13 @@ pub(super) const KEYS: &[KeySpec] = &[
     ignored_key("disable_keyring_file",
         "the agent always saves rotated keys in its data directory")
         .with_switch("disable-keyring-file").with_quiet_values("false"),
-    ignored_key("acl.down_policy acl.policy_ttl acl.role_ttl acl.token_ttl acl.disabled_ttl \
-        acl_down_policy acl_ttl acl.tokens.managed_service_provider \
-        acl.msp_disable_bootstrap",
-        LOCAL_ACLS),
-    ignored_key("acl.enable_token_persistence acl.enable_token_replication enable_acl_replication \
-        acl.tokens.replication acl_replication_token",
-        LOCAL_ACLS).with_quiet_values("false"),
+    ignored_key("acl.policy_ttl acl.role_ttl acl.disabled_ttl",
+        "the ensemble tells each agent at once when a policy or a role changes"),
+    ignored_key("acl.tokens.managed_service_provider acl.msp_disable_bootstrap",
+        "it belongs to Consul's hosted service"),
+    ignored_key("acl.enable_token_replication enable_acl_replication acl.tokens.replication \
+        acl_replication_token",
+        "each datacenter has its own tokens").with_quiet_values("false"),
     ignored_key("acl.tokens.agent acl_agent_token acl.tokens.config_file_service_registration",
         "the agent needs no token to register its node and the services in its files"),
     ignored_key("acl_enforce_version_8", "ACLs always cover nodes, sessions and agents").with_quiet_values("true"),

@@ -35,7 +35,8 @@ fn flags_are_parsed_as_in_go() {
     assert_eq!((config.ui, config.dev, config.log_json), (true, true, Some(false)));
     assert_eq!((&*config.node_meta["k"], config.log_level), ("v:w", Some(LogLevel::Debug)));
     assert!(
-        warnings.len() == 1 && warnings[0].to_string().starts_with("-read-replica: has no effect: ")
+        warnings.len() == 1
+            && warnings[0].to_string().starts_with("-read-replica: has no effect: ")
     );
     assert!(is_consul_flag("--config-dir=x") && !is_consul_flag("--name") && !is_consul_flag("ui"));
     assert_eq!(["-node", "-node=a", "-ui"].map(flag_takes_next_argument), [true, false, false]);

@@ -1,0 +1,139 @@
+//! Copies the tokens, policies and roles of a Consul datacenter, with their ids and secrets.
+//!
+//! It can run again at any time. It then also deletes what it has imported earlier and Consul no
+//! longer has, so that a token that was revoked in Consul does not stay valid here.
+//!
+//! Invariant: nothing is written until Consul has returned all records, with their secrets.
+
+use consul::acl::{IMPORT_PARAMETER, RESERVED_ID_PREFIX};
+use serde_json::Value;
+use std::collections::BTreeSet;
+use web::http::Method;
+use web::percent_encode;
+
+/// The result of an import.
+#[derive(Debug, Default)]
+pub struct AclImportReport {
+    /// How many policies, roles and tokens the agent now has from Consul.
+    pub imported: [usize; 3],
+    /// How many earlier imports were deleted.
+    pub deleted: usize,
+    /// The records that were left out, each with the reason.
+    pub problems: Vec<String>,
+}
+
+/// Sends a request with this method, path and body. Returns the response's status and body.
+type SendRequest<'a> = &'a dyn Fn(Method, &str, &str) -> Result<(u16, String), String>;
+
+/// The endpoints of one kind of record: for the list, and for one record. Then its id's field.
+const KINDS: [(&str, &str, &str); 3] =
+    [("policies", "policy", "ID"), ("roles", "role", "ID"), ("tokens", "token", "AccessorID")];
+
+/// Imports the ACLs of `consul` into `agent`. Both need a token with `acl = "write"`.
+///
+/// # Errors
+/// If either side fails, or refuses its token.
+pub fn import_acls(
+    consul: SendRequest<'_>,
+    agent: SendRequest<'_>,
+) -> Result<AclImportReport, String> {
+    let datacenters =
+        get_json(consul, "/v1/catalog/datacenters").map_err(|it| format!("Consul: {it}"))?;
+    // Consul sorts this list by distance, so its own datacenter comes first.
+    let source = format!("{IMPORT_PARAMETER}={}", percent_encode(text(&datacenters[0])));
+    let records = read_consul(consul).map_err(|error| format!("Consul: {error}"))?;
+    let mut report = AclImportReport::default();
+    // A name may have passed to a new record, so the old ones go first.
+    for ((list, word, id), records) in KINDS.into_iter().zip(&records).rev() {
+        let current: BTreeSet<&str> = records.iter().map(|record| text(&record[id])).collect();
+        let earlier = get_json(agent, &format!("/v1/acl/{list}?{source}"));
+        let earlier = earlier.map_err(|error| format!("the agent: {error}"))?;
+        for record in items(&earlier).filter(|record| !current.contains(text(&record[id]))) {
+            let path = format!("/v1/acl/{word}/{}", percent_encode(text(&record[id])));
+            let is_done = report.write(agent, Method::DELETE, &path, record)?;
+            report.deleted += usize::from(is_done);
+        }
+    }
+    for (at, ((_, word, _), records)) in KINDS.into_iter().zip(&records).enumerate() {
+        let path = format!("/v1/acl/{word}?{source}");
+        for record in records {
+            let is_done = report.write(agent, Method::PUT, &path, record)?;
+            report.imported[at] += usize::from(is_done);
+        }
+    }
+    Ok(report)
+}
+
+impl AclImportReport {
+    /// Returns whether the agent has accepted the write of one record.
+    fn write(
+        &mut self,
+        agent: SendRequest<'_>,
+        method: Method,
+        path: &str,
+        record: &Value,
+    ) -> Result<bool, String> {
+        let body = if method == Method::PUT { record.to_string() } else { String::new() };
+        match agent(method, path, &body)? {
+            (200, _) => Ok(true),
+            (400 | 413, why) => {
+                let label = match record["AccessorID"].as_str() {
+                    Some(accessor) => {
+                        format!("token {accessor} ({:?})", text(&record["Description"]))
+                    }
+                    None => format!("{:?}", text(&record["Name"])),
+                };
+                self.problems.push(format!("{label}: {why}"));
+                Ok(false)
+            }
+            (_, why) => Err(format!("the agent: {why}")),
+        }
+    }
+}
+
+fn read_consul(consul: SendRequest<'_>) -> Result<[Vec<Value>; 3], String> {
+    let mut all: [Vec<Value>; 3] = Default::default();
+    for ((list, word, id), records) in KINDS.into_iter().zip(&mut all) {
+        for stub in items(&get_json(consul, &format!("/v1/acl/{list}"))?) {
+            let id = text(&stub[id]);
+            if id.is_empty() {
+                return Err("a legacy token has no accessor yet: let Consul upgrade it".to_owned());
+            }
+            if word == "policy" && id.starts_with(RESERVED_ID_PREFIX) {
+                continue;
+            }
+            // The lists omit the rules, and in older versions the secrets.
+            let record =
+                match consul(Method::GET, &format!("/v1/acl/{word}/{}", percent_encode(id)), "")? {
+                    (200, body) => {
+                        serde_json::from_str::<Value>(&body).map_err(|it| it.to_string())?
+                    }
+                    // It has expired or been deleted since the list. If the import's own token has,
+                    // the next list fails.
+                    (403 | 404, why) if why.contains("ACL not found") => continue,
+                    (_, why) => return Err(why),
+                };
+            if record["SecretID"] == "<hidden>" {
+                return Err("the token cannot read secrets: it needs acl = \"write\"".to_owned());
+            }
+            records.push(record);
+        }
+    }
+    get_json(consul, "/v1/acl/roles")?;
+    Ok(all)
+}
+
+fn get_json(send: SendRequest<'_>, path: &str) -> Result<Value, String> {
+    match send(Method::GET, path, "")? {
+        (200, body) => serde_json::from_str(&body).map_err(|error| format!("{path}: {error}")),
+        (_, why) => Err(why),
+    }
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_default()
+}

@@ -1,0 +1,81 @@
+//! The endpoints whose data is in the ensemble: keys, sessions and ACLs.
+
+use super::{CATALOG_WAIT, HttpApi};
+use consul::acl::{AclRequest, NO_ACL_STORE};
+use consul::{ApiRequest, ApiResponse, EnsembleRequest};
+use std::sync::Arc;
+use std::time::Duration;
+
+impl HttpApi {
+    /// Handles a request if it manages tokens, policies or roles.
+    pub(super) async fn answer_acl_request(
+        &self,
+        request: &ApiRequest<'_>,
+        within: Option<Duration>,
+    ) -> Option<ApiResponse> {
+        let host = &self.0.host;
+        let mut parsed = match host
+            .with_core(|core, now, _| AclRequest::parse(request, core.agent_info(), now))?
+        {
+            Ok(parsed) => parsed,
+            Err(response) => return Some(response),
+        };
+        if parsed.is_bootstrap() {
+            host.wait_for_catalog(CATALOG_WAIT).await;
+            if let Err(response) = host.with_core(|core, _, _| core.require_unsecured_cluster()) {
+                return Some(response);
+            }
+        }
+        if let (Some(within), Some(wait)) = (within, &mut parsed.wait) {
+            wait.time = wait.time.min(within);
+        }
+        Some(match self.0.ensemble.as_ref().filter(|_| host.acl().stored.is_some()) {
+            Some(ensemble) => ensemble.handle_acl_request(&parsed).await,
+            None => ApiResponse::text(501, NO_ACL_STORE),
+        })
+    }
+
+    /// Handles a request if it is for keys or sessions, and this agent has an ensemble.
+    pub(super) async fn answer_ensemble_request(
+        &self,
+        request: &ApiRequest<'_>,
+        within: Option<Duration>,
+    ) -> Option<ApiResponse> {
+        let ensemble = self.0.ensemble.as_ref()?;
+        let read = || {
+            self.0
+                .host
+                .with_core(|core, now, _| EnsembleRequest::parse(request, core.agent_info(), now))
+        };
+        let acl = self.0.host.acl();
+        let mut parsed = read()?;
+        if parsed.is_ok() {
+            if let Err(response) =
+                ensemble.wait_for_connection().await.and_then(|()| self.require_known_policy())
+            {
+                return Some(response);
+            }
+            if !Arc::ptr_eq(&acl, &self.0.host.acl()) {
+                ensemble.look_up_token(request.token_secret()).await;
+                parsed = read()?;
+            }
+        }
+        let mut ensemble_request = match parsed {
+            Ok(ensemble_request) => ensemble_request,
+            Err(response) => return Some(response),
+        };
+        if let (Some(within), Some(wait)) = (within, &mut ensemble_request.wait) {
+            wait.time = wait.time.min(within);
+        }
+        let response = ensemble.handle_request(&ensemble_request).await;
+        // The token may have been changed or revoked while the query was waiting.
+        Some(match ensemble_request.wait.filter(|_| request.method == "GET").and_then(|_| read()) {
+            Some(Ok(mut again)) if again.rules != ensemble_request.rules => {
+                again.wait = None;
+                ensemble.handle_request(&again).await
+            }
+            Some(Err(refusal)) => refusal,
+            Some(Ok(_)) | None => response,
+        })
+    }
+}

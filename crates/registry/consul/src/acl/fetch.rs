@@ -1,0 +1,141 @@
+//! Brings an agent's copy of the stored ACLs up to date, reading only what has changed.
+//!
+//! The *head* is the parent znode of all records. Every write is one multi that also replaces the
+//! head, conditional on its version, so the head orders all writes. It lists the records that the
+//! latest writes have changed.
+//!
+//! Invariant: an [`AclUpdate`] gives a state that the ensemble has had. A mix of an old policy and
+//! a new token could grant what no operator ever granted.
+
+use super::records::AclRecord;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// The data of the head. The default is the head of an ensemble without ACLs.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AclHead {
+    /// A random number for each write. A counter would repeat its values after a restore.
+    revision: u64,
+    /// The latest writes, oldest first: the revision before each, and the znodes that it changed.
+    recent: VecDeque<(u64, Vec<String>)>,
+    /// The zxid of the last write.
+    #[serde(skip)]
+    index: u64,
+}
+
+/// One pass that reads the changes.
+///
+/// # Duties of the host
+///
+/// Read the head and pass it to [`next_step`](AclFetch::next_step). Do what the step says, and
+/// repeat until it is [`AclFetchStep::Done`].
+#[derive(Debug)]
+pub struct AclFetch {
+    /// The revision that the copy has after `update`, unless `last_read` has changed since.
+    revision: Option<u64>,
+    update: AclUpdate,
+    /// The znodes of the last step, or `None` for all.
+    last_read: Option<BTreeSet<String>>,
+}
+
+/// What the host must do next.
+#[derive(Debug)]
+pub enum AclFetchStep {
+    /// Pass all children of the head to [`AclFetch::add_record`].
+    ReadAll,
+    /// Pass these children of the head to [`AclFetch::add_record`], if they exist.
+    Read(BTreeSet<String>),
+    /// Apply this to the copy.
+    Done(AclUpdate),
+}
+
+/// The changes that bring a copy to one revision.
+#[derive(Clone, Debug, Default)]
+pub struct AclUpdate {
+    pub(super) revision: u64,
+    pub(super) index: u64,
+    /// Whether `records` replaces the whole copy.
+    pub(super) is_complete: bool,
+    /// By the name of the znode. `None` for a record that has been deleted.
+    pub(super) records: BTreeMap<String, Option<AclRecord>>,
+}
+
+impl AclHead {
+    /// Decodes the head, which was last written with the zxid `index`.
+    ///
+    /// # Errors
+    /// If no agent has written this data.
+    pub fn decode(data: &[u8], index: u64) -> serde_json::Result<AclHead> {
+        Ok(AclHead { index, ..serde_json::from_slice(data)? })
+    }
+
+    /// The head's data after a write of these znodes. `revision` must be random.
+    pub(super) fn encode_next(&self, revision: u64, changed: Vec<String>) -> Vec<u8> {
+        let mut next = AclHead { revision: revision.max(1), ..self.clone() };
+        next.recent.push_back((self.revision, changed));
+        if next.recent.len() > RECENT_WRITES_MAX {
+            next.recent.pop_front();
+        }
+        serde_json::to_vec(&next).expect("memory never fails")
+    }
+
+    /// `None` if that revision is not among the latest ones.
+    fn changes_since(&self, revision: u64) -> Option<BTreeSet<String>> {
+        if revision == self.revision {
+            return Some(BTreeSet::new());
+        }
+        let first = self.recent.iter().position(|(before, _)| *before == revision)?;
+        Some(self.recent.range(first..).flat_map(|(_, names)| names.iter().cloned()).collect())
+    }
+}
+
+impl AclFetch {
+    pub(super) fn new(revision: Option<u64>) -> AclFetch {
+        AclFetch { revision, update: AclUpdate::default(), last_read: Some(BTreeSet::new()) }
+    }
+
+    /// Decides the next step from a head that was read after all records so far.
+    pub fn next_step(&mut self, head: &AclHead) -> AclFetchStep {
+        let changed = self.revision.and_then(|revision| head.changes_since(revision));
+        // Later writes to other records wait for the next pass, so that constant writes cannot
+        // keep this pass from ending.
+        let is_stable = changed
+            .as_ref()
+            .zip(self.last_read.as_ref())
+            .is_some_and(|(new, read)| !read.is_empty() && new.is_disjoint(read));
+        if is_stable {
+            return AclFetchStep::Done(std::mem::take(&mut self.update));
+        }
+        self.revision = Some(head.revision);
+        self.update.revision = head.revision;
+        self.update.index = head.index;
+        self.last_read.clone_from(&changed);
+        match changed {
+            Some(names) if names.is_empty() => AclFetchStep::Done(std::mem::take(&mut self.update)),
+            Some(names) => {
+                self.update.records.extend(names.iter().map(|name| (name.clone(), None)));
+                AclFetchStep::Read(names)
+            }
+            None => {
+                self.update.is_complete = true;
+                self.update.records.clear();
+                AclFetchStep::ReadAll
+            }
+        }
+    }
+
+    /// Adds a znode, with the zxids that created and last changed it. Returns `false` if it is no
+    /// record, and so counts as missing.
+    pub fn add_record(&mut self, name: &str, data: &[u8], indexes: (u64, u64)) -> bool {
+        let record = serde_json::from_slice::<AclRecord>(data).ok();
+        let Some(record) = record.filter(|record| record.znode_name() == name) else {
+            return false;
+        };
+        self.update.records.insert(name.to_owned(), Some(AclRecord { indexes, ..record }));
+        true
+    }
+}
+
+/// An agent that has missed more writes reads all records. Every agent reads the head after every
+/// write, so it must stay small.
+const RECENT_WRITES_MAX: usize = 64;

@@ -1,0 +1,155 @@
+//! Routes and authorizes the requests that manage the stored tokens, policies and roles.
+
+use super::records::RecordKind;
+use super::{AccessLevel, ResourceKind, TokenStore};
+use crate::agent_info::AgentInfo;
+use crate::api::{add_jitter, to_json_bytes};
+use crate::contract::{ApiRequest, ApiResponse};
+use crate::ensemble_request::BlockingQueryParams;
+use crate::options::QueryOptions;
+use crate::rejection::HttpRejection;
+use base::Time;
+use serde_json::Value;
+
+/// A request for the ACLs in the ensemble.
+///
+/// # Duties of the host
+///
+/// 1. Bring the agent's copy up to date.
+/// 2. Answer a read with [`read`](AclRequest::read).
+/// 3. For a write, call [`plan_write`](AclRequest::plan_write), and commit the result in one multi.
+///    If the head has changed meanwhile, start over.
+#[derive(Clone, Debug)]
+pub struct AclRequest<'r> {
+    pub(super) request: &'r ApiRequest<'r>,
+    pub(super) action: AclAction,
+    pub(super) kind: RecordKind,
+    /// The id or the name in the path.
+    pub(super) subject: &'r str,
+    /// Set if the request is a blocking query.
+    pub wait: Option<BlockingQueryParams>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum AclAction {
+    List,
+    Read,
+    ReadByName,
+    Bootstrap,
+    Create,
+    /// Creates or replaces a record of Consul, with its ids.
+    Import,
+    Update,
+    Clone,
+    Delete,
+}
+
+impl<'r> AclRequest<'r> {
+    /// Parses and authorizes a request. `None` if it is for another endpoint.
+    #[must_use]
+    pub fn parse(
+        request: &'r ApiRequest<'r>,
+        agent_info: &AgentInfo,
+        now: Time,
+    ) -> Option<Result<AclRequest<'r>, ApiResponse>> {
+        let (kind, subject, actions) = find_route(request.path.strip_prefix("/v1/acl/")?)?;
+        let Some((_, action)) = actions.iter().find(|(method, _)| *method == request.method) else {
+            let methods: Vec<&str> = actions.iter().map(|(method, _)| *method).collect();
+            return Some(Err(ApiResponse::method_not_allowed(request.method, &methods)));
+        };
+        let is_import = *action == AclAction::Create && request.has_parameter(IMPORT_PARAMETER);
+        let action = if is_import { AclAction::Import } else { *action };
+        let parsed = QueryOptions::parse(request, agent_info).and_then(|options| {
+            let time = add_jitter(options.wait, now);
+            let wait =
+                (options.index > 0).then_some(BlockingQueryParams { index: options.index, time });
+            let parsed = AclRequest { request, action, kind, subject, wait };
+            parsed.authorize(&agent_info.acl).map(|_| parsed)
+        });
+        Some(parsed.map_err(|rejection| rejection.to_response()))
+    }
+
+    /// Whether the request changes anything.
+    #[must_use]
+    pub fn is_write(&self) -> bool {
+        self.request.method != "GET"
+    }
+
+    /// Whether the request asks for the first management token, and so needs no token itself.
+    #[must_use]
+    pub fn is_bootstrap(&self) -> bool {
+        self.action == AclAction::Bootstrap
+    }
+
+    /// Whether the request can take a permission away.
+    #[must_use]
+    pub fn may_revoke(&self) -> bool {
+        matches!(self.action, AclAction::Update | AclAction::Delete)
+    }
+
+    /// Checks the request's token. Returns whether that token may see secrets.
+    pub(super) fn authorize(&self, store: &TokenStore) -> Result<bool, HttpRejection> {
+        if !store.is_enabled() {
+            return Err(super::acl_disabled_error());
+        }
+        if self.is_bootstrap() {
+            return Ok(true);
+        }
+        let rules = store.resolve(&store.token_id(self.request.token_secret()))?;
+        let access = if self.is_write() { AccessLevel::Write } else { AccessLevel::Read };
+        rules.require_access(ResourceKind::Acl, access, "")?;
+        Ok(rules.allows(ResourceKind::Acl, AccessLevel::Write, ""))
+    }
+
+    pub(super) fn json_response(&self, value: &Value) -> ApiResponse {
+        ApiResponse::json(200, to_json_bytes(value, self.request.has_parameter("pretty")))
+    }
+
+    /// Terraform matches on the text, and Go's client and Ansible on the status.
+    pub(super) fn not_found_error(&self) -> HttpRejection {
+        let text = format!("Requested {} does not exist: ACL not found", self.kind.word());
+        HttpRejection::new(404, text)
+    }
+}
+
+/// The methods of an endpoint, and what each does.
+type ActionsByMethod = &'static [(&'static str, AclAction)];
+
+/// Routes a path below `/v1/acl/`. Returns the id or the name in it too.
+fn find_route(path: &str) -> Option<(RecordKind, &str, ActionsByMethod)> {
+    use AclAction::{Bootstrap, Clone, Create, Delete, List, Read, ReadByName, Update};
+    let (word, rest) = path.split_once('/').unwrap_or((path, ""));
+    let kind = match word {
+        "bootstrap" | "token" | "tokens" => RecordKind::Token,
+        "policy" | "policies" => RecordKind::Policy,
+        "role" | "roles" => RecordKind::Role,
+        _ => return None,
+    };
+    let is_token = kind == RecordKind::Token;
+    Some(match (word, rest) {
+        ("bootstrap", "") => (kind, "", &[("PUT", Bootstrap)]),
+        ("tokens" | "policies" | "roles", "") => (kind, "", &[("GET", List)]),
+        // An agent answers for the request's own token without the ensemble.
+        ("bootstrap" | "tokens" | "policies" | "roles", _) | ("token", "self") => return None,
+        (_, "") => (kind, "", &[("PUT", Create)]),
+        _ => match (rest.strip_suffix("/clone"), rest.strip_prefix("name/")) {
+            (Some(id), _) if is_token => (kind, id, &[("PUT", Clone)]),
+            (_, Some(name)) if !is_token => (kind, name, &[("GET", ReadByName)]),
+            _ => (kind, rest, &[("GET", Read), ("PUT", Update), ("DELETE", Delete)]),
+        },
+    })
+}
+
+/// The response to a bootstrap of a cluster that is already secured. Ansible matches on the text.
+#[must_use]
+pub fn bootstrap_refusal(why: &str) -> ApiResponse {
+    let text = format!(
+        "Permission denied: ACL bootstrap no longer allowed: {why}. For a new management token, set \
+         acl.tokens.initial_management on one agent and reload it"
+    );
+    ApiResponse::text(403, &text)
+}
+
+/// The query parameter that names a Consul datacenter. It makes a creation an import, and limits a
+/// list to the records imported from there.
+pub const IMPORT_PARAMETER: &str = "imported-from";

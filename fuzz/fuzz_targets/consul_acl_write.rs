@@ -1,0 +1,5 @@
+//! The libFuzzer binary of the target `consul_acl_write`.
+
+#![no_main]
+
+libfuzzer_sys::fuzz_target!(|data: &[u8]| quorate_fuzz::run("consul_acl_write", data));
