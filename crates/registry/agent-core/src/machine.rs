@@ -34,6 +34,8 @@ pub struct AgentCore {
     /// When the member list in `agent_info` was last refreshed. A membership change resets this to
     /// `None`.
     pub(crate) members_refreshed_at: Option<Time>,
+    /// When the round-trip times are next published as coordinates.
+    coordinates_due: Time,
     /// The wall-clock time at [`Time::ZERO`].
     origin: WallTime,
 }
@@ -136,7 +138,7 @@ impl AgentCore {
             AgentInfo { datacenter, name, id, address, port, version, ..AgentInfo::default() };
         let (swim, cache) = (Swim::new(swim, me, rng, now), ResponseBodyCache::default());
         let acl_state = LocalAclState::new(tags);
-        AgentCore {
+        let mut core = AgentCore {
             swim,
             registry,
             local_checks,
@@ -147,8 +149,11 @@ impl AgentCore {
             agent_info,
             cache,
             members_refreshed_at: None,
+            coordinates_due: now,
             origin: wall,
-        }
+        };
+        core.publish_coordinates(now, &mut Vec::new());
+        core
     }
 
     /// Tells the agent the wall-clock time, which may have been adjusted since the start.
@@ -195,6 +200,27 @@ impl AgentCore {
         let result = act(&mut self.registry, &mut pending.commands);
         self.drain_layer_outputs(pending);
         result
+    }
+
+    /// The round-trip time to each member for which it has been measured.
+    pub(crate) fn round_trips(&self) -> BTreeMap<String, Duration> {
+        let measured = self.swim.members().filter_map(|view| {
+            let is_me = view.record.name == self.swim.me().name;
+            let time = if is_me { Duration::ZERO } else { view.round_trip? };
+            Some((view.record.name.to_string(), time))
+        });
+        measured.collect()
+    }
+
+    /// Gives the current round-trip times a new index, if they have changed.
+    fn publish_coordinates(&mut self, now: Time, out: &mut Vec<Output>) {
+        self.coordinates_due = now + COORDINATES_INTERVAL;
+        let coordinates = self.round_trips();
+        if coordinates != self.agent_info.coordinates {
+            self.agent_info.coordinates = coordinates;
+            self.agent_info.coordinates_index = self.registry.next_index();
+            out.push(Output::Changed(vec![WatchTopic::Coordinates]));
+        }
     }
 
     /// Passes outputs between the layers until only commands for the host remain.
@@ -322,6 +348,10 @@ impl Machine for AgentCore {
         if is_due(self.local_checks.deadline()) {
             self.feed_checks(health::Input::TimerExpired, &mut pending);
         }
+        // This needs no timer of its own, because gossip has one in every protocol period.
+        if self.coordinates_due <= now {
+            self.publish_coordinates(now, pending.out);
+        }
         self.check_policy_sources(&mut pending);
         self.advance_startup(&mut pending);
         self.drain_layer_outputs(pending);
@@ -341,3 +371,6 @@ pub fn member_tags(view: &swim::MemberView) -> BTreeMap<String, String> {
 
 /// How long the registry waits for a response, which may be large and may cross a slow link.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
+/// How often coordinates change at most. Every ping changes a round-trip time, which would wake
+/// the blocking queries on them several times a second.
+const COORDINATES_INTERVAL: Duration = Duration::from_secs(10);

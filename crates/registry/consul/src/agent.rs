@@ -42,7 +42,9 @@ pub(crate) fn list_checks(
     let instances = own_instances(&host, &api.agent_info.name);
     for instance in instances.filter(|it| request.can_read(ResourceKind::Service, &it.service.name))
     {
-        shapes.extend(CheckJson::of_instance(instance));
+        // A note's check is not registered here, so a client could not deregister it.
+        let checks = instance.checks.iter();
+        shapes.extend(checks.map(|check| CheckJson::new(&instance.node, Some(instance), check)));
     }
     fill_latest_outputs(api, &mut shapes);
     let shapes =

@@ -31,6 +31,10 @@ pub struct AgentInfo {
     pub other_datacenters: Vec<String>,
     /// The round-trip time to each LAN and WAN member, by name. It is zero for this agent.
     pub distances: BTreeMap<String, Duration>,
+    /// The round-trip times to LAN members that `/v1/coordinate` reports.
+    pub coordinates: BTreeMap<String, Duration>,
+    /// The index at which `coordinates` last changed.
+    pub coordinates_index: u64,
 }
 
 /// An agent in a gossip pool.

@@ -6,19 +6,20 @@
 //! accurate, and the distance between two other agents is an upper bound.
 
 use crate::acl::ResourceKind;
-use crate::agent_info::GossipMember;
 use crate::api::{ApiContext, RoutedRequest};
 use crate::contract::ResponseOrWait;
 use crate::rejection::HttpRejection;
+use bytes::Bytes;
 use registry::WatchTopic;
 use serde_json::{Value, json};
+use std::time::Duration;
 
 /// The coordinates of all agents of this datacenter.
 pub(crate) fn list_coordinates(
     api: &mut ApiContext<'_>,
     request: &RoutedRequest<'_>,
 ) -> Result<ResponseOrWait, HttpRejection> {
-    coordinates_reply(api, request, |_| true)
+    Ok(coordinates_reply(api, request, None))
 }
 
 /// The coordinate of one agent.
@@ -26,35 +27,29 @@ pub(crate) fn node_coordinate(
     api: &mut ApiContext<'_>,
     request: &RoutedRequest<'_>,
 ) -> Result<ResponseOrWait, HttpRejection> {
-    let name = request.name_from_path("node name")?;
-    let is_named = |member: &GossipMember| member.name.eq_ignore_ascii_case(name);
-    if !api
-        .agent_info
-        .members
-        .iter()
-        .any(|it| is_named(it) && request.can_read(ResourceKind::Node, &it.name))
-    {
-        return Err(HttpRejection::new(404, format!("unknown node {name:?}")));
-    }
-    coordinates_reply(api, request, is_named)
+    Ok(coordinates_reply(api, request, Some(request.name_from_path("node name")?)))
 }
 
 fn coordinates_reply(
-    api: &mut ApiContext<'_>,
+    api: &ApiContext<'_>,
     request: &RoutedRequest<'_>,
-    wanted: impl Fn(&GossipMember) -> bool,
-) -> Result<ResponseOrWait, HttpRejection> {
-    let (index, _) = api.registry.nodes();
-    if let Some(wait) = api.block_if_unchanged(request, index, || vec![WatchTopic::Nodes]) {
-        return Ok(wait);
+    node: Option<&str>,
+) -> ResponseOrWait {
+    let index = api.agent_info.coordinates_index;
+    if let Some(wait) = api.block_if_unchanged(request, index, || vec![WatchTopic::Coordinates]) {
+        return wait;
     }
-    let members = api
-        .agent_info
-        .members
-        .iter()
-        .filter(|member| wanted(member) && request.can_read(ResourceKind::Node, &member.name));
-    let placed: Vec<Value> = members.filter_map(|member| member_coordinate(api, member)).collect();
-    Ok(ResponseOrWait::Now(api.indexed_reply(request, index, request.render_json(&placed))))
+    let wanted = api.agent_info.coordinates.iter().filter(|(name, _)| {
+        node.is_none_or(|node| name.eq_ignore_ascii_case(node))
+            && request.can_read(ResourceKind::Node, name)
+    });
+    let placed: Vec<Value> = wanted.map(coordinate_json).collect();
+    let mut response = api.indexed_reply(request, index, request.render_json(&placed));
+    // The 404 has an index too, so that a client can wait for the first coordinate.
+    if node.is_some() && placed.is_empty() {
+        (response.status, response.body) = (404, Bytes::new());
+    }
+    ResponseOrWait::Now(response)
 }
 
 /// The coordinates of the WAN pool members, by datacenter.
@@ -66,16 +61,14 @@ pub(crate) fn list_wan_coordinates(
     let areas = all.map(|name| {
         let members = api.agent_info.wan_members.iter();
         let there = members.filter(|member| member.tags.get("dc") == Some(name));
-        let placed: Vec<Value> =
-            there.filter_map(|member| member_coordinate(api, member)).collect();
+        let measured = there.filter_map(|it| api.agent_info.distances.get_key_value(&it.name));
+        let placed: Vec<Value> = measured.map(coordinate_json).collect();
         json!({ "Datacenter": name, "AreaID": "WAN", "Coordinates": placed })
     });
     request.unindexed_reply(&areas.collect::<Vec<_>>())
 }
 
-/// A member's coordinate. `None` if its round-trip time has not been measured yet.
-fn member_coordinate(api: &ApiContext<'_>, member: &GossipMember) -> Option<Value> {
-    let distance = api.agent_info.distances.get(&member.name)?;
+fn coordinate_json((name, distance): (&String, &Duration)) -> Value {
     let middle = [0.0; DIMENSIONS];
     let coordinate = json!({
         "Vec": middle,
@@ -83,7 +76,7 @@ fn member_coordinate(api: &ApiContext<'_>, member: &GossipMember) -> Option<Valu
         "Adjustment": 0.0,
         "Error": 0.0,
     });
-    Some(json!({ "Node": member.name, "Segment": "", "Coord": coordinate }))
+    json!({ "Node": name, "Segment": "", "Coord": coordinate })
 }
 
 /// Consul's number of dimensions. Clients refuse to compare coordinates with a different number.

@@ -113,28 +113,27 @@ pub(crate) fn checks_in_state(
         None if name == "any" => vec![Status::Critical, Status::Warning, Status::Passing],
         None => Vec::new(),
     };
-    let (mut index, mut targets) = api.registry.checks_with_status(Status::Warning);
-    targets.clear();
-    for status in statuses {
-        let (at, found) = api.registry.checks_with_status(status);
-        index = index.max(at);
-        targets.extend(found);
-    }
+    let index = api.registry.checks_index();
     if let Some(wait) = api.block_if_unchanged(request, index, || vec![WatchTopic::Checks]) {
         return Ok(wait);
     }
-    let targets = targets.iter().filter(|target| request.options.matches_node_meta(&target.node));
-    // A check may reach this agent before its instance does, and the check's service is then
-    // unknown. Show such a check only to tokens that may read everything.
-    let targets = targets.filter(|CheckWithTarget { node, instance, check }| {
-        let is_known = instance.is_some() || check.check.service.is_none();
-        request.can_see(node, instance.as_deref())
-            && (is_known || request.rules.visibility_hash() == 0)
-    });
-    let shapes = targets.map(|CheckWithTarget { node, instance, check }| {
-        CheckJson::new(node, instance.as_deref(), check)
-    });
-    let mut shapes = filter_items(shapes, filter.as_ref(), &request.scan_budget);
-    request.options.sort_by_distance(&mut shapes, |shape| shape.node);
-    Ok(ResponseOrWait::Now(api.indexed_reply(request, index, request.render_json(&shapes))))
+    let response = api.cached_reply(request, index, |api| {
+        let targets = statuses.into_iter().flat_map(|it| api.registry.checks_with_status(it).1);
+        let targets: Vec<CheckWithTarget> = targets.collect();
+        // A check may reach this agent before its instance does, and the check's service is then
+        // unknown. Show such a check only to tokens that may read everything.
+        let targets = targets.iter().filter(|CheckWithTarget { node, instance, check }| {
+            let is_known = instance.is_some() || check.check.service.is_none();
+            request.options.matches_node_meta(node)
+                && request.can_see(node, instance.as_deref())
+                && (is_known || request.rules.visibility_hash() == 0)
+        });
+        let shapes = targets.map(|CheckWithTarget { node, instance, check }| {
+            CheckJson::new(node, instance.as_deref(), check)
+        });
+        let mut shapes = filter_items(shapes, filter.as_ref(), &request.scan_budget);
+        request.options.sort_by_distance(&mut shapes, |shape| shape.node);
+        Ok(request.render_json(&shapes))
+    })?;
+    Ok(ResponseOrWait::Now(response))
 }

@@ -249,9 +249,9 @@ impl<'a> CheckJson<'a> {
         node.checks.iter().map(move |check| CheckJson::new(node, None, check))
     }
 
-    /// An instance's own checks.
+    /// An instance's own checks, and the one that stands for a disabling note.
     pub(crate) fn of_instance(instance: &'a InstanceView) -> impl Iterator<Item = CheckJson<'a>> {
-        let checks = instance.checks.iter();
+        let checks = instance.checks.iter().chain(instance.note_check.as_deref());
         checks.map(move |check| CheckJson::new(&instance.node, Some(instance), check))
     }
 

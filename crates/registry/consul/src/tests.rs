@@ -45,10 +45,11 @@ impl Agent {
             presence: state,
             tags: [("dc".to_owned(), "east".to_owned())].into(),
         };
+        let distances = [("a1", 0), ("a2", 3)];
+        let distances = distances.map(|(name, ms)| (name.to_owned(), Duration::from_millis(ms)));
         let agent_info = AgentInfo {
-            distances: [("a1", 0), ("a2", 3)]
-                .map(|(name, ms)| (name.to_owned(), Duration::from_millis(ms)))
-                .into(),
+            distances: distances.clone().into(),
+            coordinates: distances.into(),
             datacenter: "east".into(),
             name: "a1".into(),
             id: "n-1".into(),

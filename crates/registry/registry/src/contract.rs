@@ -90,8 +90,10 @@ pub enum WatchTopic {
     Services,
     /// The list of hosts.
     Nodes,
-    /// Any check.
+    /// Any check, and any instance.
     Checks,
+    /// The round-trip times to other agents. The registry does not report this topic; its host does.
+    Coordinates,
     /// The operators' notes on a service or an instance.
     Notes(NoteSubject),
 }
@@ -107,6 +109,7 @@ impl WatchTopic {
             WatchTopic::Services
             | WatchTopic::Nodes
             | WatchTopic::Checks
+            | WatchTopic::Coordinates
             | WatchTopic::Notes(_) => self,
         }
     }

@@ -2,7 +2,8 @@
 //!
 //! The directory consumes record and membership changes, and stores little per instance. Query
 //! results are decoded from the records on demand, and cached until they change.
-//! Invariant: the index of a result increases if and only if the result changes.
+//! Invariant: if a result changes, its index increases and its topic is reported. The index of a
+//! service increases only if something about its instances or their hosts changes.
 
 mod claims;
 mod explain;
@@ -55,6 +56,8 @@ pub(crate) struct ServiceDirectory {
     names_index: u64,
     nodes_index: u64,
     checks_index: u64,
+    /// The index at which a host was last dropped.
+    dropped_host_index: u64,
     names: Option<Arc<queries::TagsByService>>,
     nodes: Option<Arc<queries::NodeViews>>,
     /// Everything affected by the current batch of changes.
@@ -83,6 +86,7 @@ struct DirtySet {
     services: BTreeSet<Arc<str>>,
     /// Whether the set of services or of tags changed.
     names: bool,
+    /// Whether a check changed, or an instance was removed.
     checks: bool,
 }
 
@@ -106,6 +110,7 @@ impl ServiceDirectory {
             names_index: index,
             nodes_index: index,
             checks_index: index,
+            dropped_host_index: index,
             names: None,
             nodes: None,
             dirty: DirtySet::default(),
@@ -191,6 +196,12 @@ impl ServiceDirectory {
         self.reevaluate_dirty(now)
     }
 
+    /// Takes the next index, for a result that is kept outside the directory.
+    pub(crate) fn next_index(&mut self) -> u64 {
+        self.index += 1;
+        self.index
+    }
+
     /// Handles expired timers.
     pub(crate) fn handle_timers(&mut self, now: Time) -> Vec<WatchTopic> {
         self.index += 1;
@@ -226,6 +237,9 @@ impl ServiceDirectory {
         let DirtySet { instances, hosts, mut affected_hosts, mut services, mut names, checks } =
             std::mem::take(&mut self.dirty);
         let index = self.index;
+        // A check is listed with the name and tags of its instance. Fabio also relies on this list
+        // to learn of an instance's new address or port, which the list does not contain.
+        let checks = checks || !instances.is_empty() || !hosts.is_empty();
         for place in instances {
             let Some(host) = self.hosts.get_mut(&place.node) else { continue };
             let health = host.observed_health(&place.id);
@@ -258,6 +272,7 @@ impl ServiceDirectory {
                 host.any_modified = index;
                 if host.is_empty() {
                     self.hosts.remove(name);
+                    self.dropped_host_index = index;
                 }
             }
         }
@@ -270,7 +285,7 @@ impl ServiceDirectory {
             (self.nodes_index, self.nodes) = (index, None);
             topics.push(WatchTopic::Nodes);
         }
-        if checks || !hosts.is_empty() {
+        if checks {
             self.checks_index = index;
             topics.push(WatchTopic::Checks);
         }

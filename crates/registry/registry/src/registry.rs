@@ -378,6 +378,12 @@ impl Registry {
         self.directory.checks_with_status(status)
     }
 
+    /// The index of [`Registry::checks_with_status`], which is the same for every status.
+    #[must_use]
+    pub fn checks_index(&self) -> u64 {
+        self.directory.checks_index()
+    }
+
     /// Why an instance is or is not offered to callers, and which agent reports what. Empty if it
     /// is simply healthy; `None` if there is no such instance.
     pub fn availability_reasons(&mut self, node: &str, id: &str) -> Option<Vec<AvailabilityCause>> {
@@ -395,6 +401,12 @@ impl Registry {
     #[must_use]
     pub fn index(&self) -> u64 {
         self.directory.index()
+    }
+
+    /// Takes a new index for a result that the host keeps itself. All results must share one
+    /// sequence, because an index above [`Registry::index`] is taken for that of another agent.
+    pub fn next_index(&mut self) -> u64 {
+        self.directory.next_index()
     }
 
     /// Whether the state may be incomplete, because the agent has just started and has not

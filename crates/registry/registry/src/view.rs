@@ -111,6 +111,10 @@ pub struct InstanceView {
     pub service: ServiceInstance,
     /// Its own checks, sorted by ID. The host's checks are in `node`.
     pub checks: Vec<CheckView>,
+    /// Set while a note disables the instance. Clients that derive health from checks need one
+    /// that fails, and some, such as Fabio, accept an instance with any passing check unless it is
+    /// in maintenance. So this check has the ID of maintenance mode. It has no record.
+    pub note_check: Option<Box<CheckView>>,
     /// The worst status of its checks and its host's checks.
     pub status: Status,
     /// Whether its record disappeared from its agent without being deregistered, and has been

@@ -3,7 +3,7 @@
 use super::Agent;
 use crate::{ApiRequest, ResponseOrWait};
 use base::Time;
-use registry::{Output, WatchTopic};
+use registry::{CausalSession, Note, NoteSubject, Output, WatchTopic};
 use std::time::Duration;
 
 fn index(agent: &mut Agent, target: &str) -> u64 {
@@ -80,4 +80,56 @@ fn a_query_for_one_instance_blocks_on_its_hash() {
     assert!(until <= agent.now + Duration::from_secs(638), "600 seconds are the most");
     agent.put("/v1/agent/service/register", r#"{"ID":"web-1","Name":"web","Port":1}"#);
     assert!(matches!(agent.reply(&request), ResponseOrWait::Now(_)));
+}
+
+#[test]
+fn any_change_of_an_instance_raises_the_index_of_the_checks() {
+    let mut agent = Agent::with_services();
+    for fields in [r#""Tags":["new"]"#, r#""Port":1"#, r#""Address":"10.0.0.7""#] {
+        let before = index(&mut agent, "/v1/health/state/any");
+        agent.out.clear();
+        agent.put(
+            "/v1/agent/service/register",
+            &format!(r#"{{"ID":"web-1","Name":"web",{fields}}}"#),
+        );
+        assert!(index(&mut agent, "/v1/health/state/any") > before, "{fields}");
+        let wakes =
+            |it: &Output| matches!(it, Output::Changed(all) if all.contains(&WatchTopic::Checks));
+        assert!(agent.out.iter().any(wakes), "{fields}");
+    }
+}
+
+#[test]
+fn a_disabling_note_shows_as_maintenance_in_every_health_endpoint() {
+    let mut agent = Agent::with_services();
+    let count = |agent: &mut Agent, target: &str| {
+        let check = r#""CheckID":"_service_maintenance:web-1""#;
+        super::text(&agent.get(&format!("/v1/{target}"))).matches(check).count()
+    };
+    let targets = [
+        "health/state/any",
+        "health/state/critical",
+        "health/service/web",
+        "health/checks/web",
+        "health/node/a1",
+        "agent/health/service/id/web-1",
+    ];
+    for is_disabled in [true, false] {
+        let (subject, now) = (NoteSubject::Instance("a1".into(), "web-1".into()), agent.now);
+        let (note, seen) =
+            (Note { is_disabled, ..Note::default() }, agent.registry.notes(&subject));
+        let (session, out) = (&mut CausalSession::default(), &mut agent.out);
+        agent
+            .registry
+            .write_service_note(now, &subject, note, &seen.context, session, out)
+            .unwrap();
+        assert_eq!(targets.map(|it| count(&mut agent, it)), [usize::from(is_disabled); 6]);
+        assert_eq!(
+            ["health/state/passing", "agent/checks"].map(|it| count(&mut agent, it)),
+            [0; 2]
+        );
+        agent.put("/v1/agent/service/maintenance/web-1?enable=true", "");
+        assert_eq!(targets.map(|it| count(&mut agent, it)), [1; 6], "check IDs are unique");
+        agent.put("/v1/agent/service/maintenance/web-1?enable=false", "");
+    }
 }

@@ -3,7 +3,7 @@
 use super::claims::KeyClaim;
 use super::group::{HealthEvidence, ObservedHealth};
 use crate::contract::MembershipState;
-use crate::model::{Check, Node, RecordValue, Status, is_maintenance};
+use crate::model::{Check, Node, RecordValue, SERVICE_MAINTENANCE, Status, is_maintenance};
 use crate::notes::NoteEffect;
 use crate::view::{CheckView, MEMBER_CHECK, NodeView};
 use base::Time;
@@ -182,6 +182,25 @@ impl IndexedHost {
         let mut views: Vec<CheckView> = views.collect();
         views.sort_by(|a, b| a.id.cmp(&b.id));
         views
+    }
+
+    /// A disabling note, presented as the maintenance mode of an instance. `None` if the instance
+    /// is in maintenance anyway, because check IDs are unique.
+    pub(super) fn note_check(&self, of: &str) -> Option<CheckView> {
+        let instance = self.instances.get(of).filter(|it| it.note_effect.is_disabled)?;
+        let id = format!("{SERVICE_MAINTENANCE}{of}");
+        if self.checks_of(of).any(|(other, _)| **other == *id) {
+            return None;
+        }
+        let check = Check {
+            name: "Disabled by a note".to_owned(),
+            service: Some(of.to_owned()),
+            status: Status::Critical,
+            notes: "Read or clear the note at /v1/quorate/notes.".to_owned(),
+            kind: "maintenance".to_owned(),
+            ..Check::default()
+        };
+        Some(CheckView { id, check, created: instance.created, modified: instance.modified })
     }
 
     /// The membership state, presented as a check.

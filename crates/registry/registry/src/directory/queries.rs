@@ -64,13 +64,21 @@ impl ServiceDirectory {
     }
 
     pub(crate) fn node(&mut self, name: &str) -> (u64, Option<NodeWithInstances>) {
-        let Some(name) = self.node_name(name).cloned() else { return (self.nodes_index, None) };
-        let (host, name) = (self.hosts.get_mut(&name).expect("it was just found"), &*name);
-        let (index, node) = (host.any_modified, host.view(name));
+        let Some(found) = self.node_name(name).cloned() else {
+            return (self.dropped_host_index, None);
+        };
+        // A host with another spelling may have taken the place of one that was dropped.
+        let floor = if *found == *name { 0 } else { self.dropped_host_index };
+        let (host, name) = (self.hosts.get_mut(&found).expect("it was just found"), &*found);
+        let (index, node) = (host.any_modified.max(floor), host.view(name));
         let ids: Vec<Arc<str>> = host.instances.keys().cloned().collect();
         let places = ids.into_iter().map(|id| NodeScopedId { node: name.into(), id });
         let instances = places.map(|place| self.instance(&place)).collect();
         (index, Some(NodeWithInstances { node, instances }))
+    }
+
+    pub(crate) fn checks_index(&self) -> u64 {
+        self.checks_index
     }
 
     pub(crate) fn checks_with_status(&mut self, status: Status) -> (u64, Vec<CheckWithTarget>) {
@@ -87,6 +95,9 @@ impl ServiceDirectory {
         };
         let mut checks = self.member_checks(status);
         checks.extend(places.iter().filter_map(|place| self.check_with_target(place)));
+        if status == Status::Critical {
+            checks.extend(self.note_checks());
+        }
         (self.checks_index, checks)
     }
 
@@ -126,6 +137,24 @@ impl ServiceDirectory {
         let checks = listed.filter_map(|(name, host)| {
             let check = host.membership_check().filter(|check| check.check.status == status)?;
             Some(CheckWithTarget { node: host.view(name), instance: None, check })
+        });
+        checks.collect()
+    }
+
+    /// The checks that stand for disabling notes.
+    fn note_checks(&mut self) -> Vec<CheckWithTarget> {
+        if self.note_effects.is_empty() {
+            return Vec::new();
+        }
+        let disabled = self.hosts.iter().flat_map(|(node, host)| {
+            let instances = host.instances.iter().filter(|(_, it)| it.note_effect.is_disabled);
+            instances.map(|(id, _)| NodeScopedId { node: Arc::clone(node), id: Arc::clone(id) })
+        });
+        let places: Vec<NodeScopedId> = disabled.collect();
+        let checks = places.iter().filter_map(|place| {
+            let instance = self.instance(place);
+            let (node, check) = (Arc::clone(&instance.node), instance.note_check.clone()?);
+            Some(CheckWithTarget { node, instance: Some(instance), check: *check })
         });
         checks.collect()
     }
@@ -173,6 +202,7 @@ fn build_instance(
         id: place.id.to_string(),
         service,
         checks: host.check_views(&place.id),
+        note_check: host.note_check(&place.id).map(Box::new),
         status: host.observed_health(&place.id).status,
         is_vanished: indexed_instance.is_vanished,
         owner: indexed_instance.claim.owner.to_string(),

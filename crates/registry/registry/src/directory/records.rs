@@ -275,6 +275,7 @@ impl ServiceDirectory {
                     self.remove_from_service(now, &instance.service, &place);
                 }
                 self.dirty.affected_hosts.insert(place.node);
+                self.dirty.checks = true;
             }
             RecordKey::Check(_, id) => {
                 self.mark_check_dirty(&name, id, false);

@@ -31,6 +31,7 @@ fn instance(host: &str, service: &str, meta: &[(&str, &str)]) -> InstanceView {
         id: "1".to_owned(),
         service,
         checks: Vec::new(),
+        note_check: None,
         status: registry::model::Status::Passing,
         is_vanished: false,
         owner: host.to_owned(),
