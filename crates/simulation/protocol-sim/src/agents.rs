@@ -15,6 +15,8 @@
 //! | `session.late` | a session ends within the time that the manual states |
 //! | `convergence` | all agents list each running host with its address and its true health |
 //! | `external` | an external service exists everywhere until it is deregistered, and then nowhere |
+//! | `index.grows` | an index never decreases, and increases whenever the response changes |
+//! | `index.wait`, `index.wakes` | a query with the current index blocks, and a change wakes it |
 //! | `name` | the second agent with a name is refused, both report it, and no address changes |
 //! | `prune` | a pruned agent disappears everywhere, also for an agent that was down |
 //! | `access.read`, `access.forward` | no response has more than the caller's token may read |
@@ -29,6 +31,7 @@
 //! never crashes. Its agent is one of the reapers, which end the sessions of other agents.
 
 mod acl_run;
+mod blocking_queries;
 mod clients;
 mod process;
 mod run;

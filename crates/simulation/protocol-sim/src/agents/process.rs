@@ -1,5 +1,6 @@
 //! The process of an agent. It performs the agent's commands, except those that concern gossip.
 
+use super::blocking_queries::BlockingQueries;
 use crate::gossip::GossipCluster;
 use crate::gossip::host::{GossipProgram, address};
 use agent_core::{
@@ -22,6 +23,7 @@ use trace::view::{Fields, comma_separated};
 pub struct AgentProcess {
     pub(super) core: AgentCore,
     pub(super) keeper: SessionExpiryTracker,
+    pub(super) queries: BlockingQueries,
     /// The time on the host's clock when the agent started. The agent's own clock counts from here.
     started_at: Time,
     /// Gossip commands that wait to be sent. They result from calls other than gossip inputs.
@@ -89,6 +91,7 @@ impl GossipProgram for AgentProcess {
         host.start_process(AgentProcess {
             core,
             keeper,
+            queries: BlockingQueries::default(),
             started_at,
             pending_gossip,
             running_checks,
@@ -184,7 +187,8 @@ impl AgentProcess {
                 Output::Gone => self.pending_gossip.push(swim::Output::Gone),
                 Output::Run(run, _) => self.running_checks.push(run),
                 Output::Cancel(run) => self.running_checks.retain(|other| *other != run),
-                Output::Changed(_) | Output::Deregistered(_) | Output::Save => {}
+                Output::Changed(topics) => self.queries.wake(topics),
+                Output::Deregistered(_) | Output::Save => {}
             }
         }
     }

@@ -2,6 +2,7 @@
 //! duplicate name, and a failed agent is pruned.
 
 use super::acl_run::CrossDatacenterDenyRun;
+use super::blocking_queries;
 use super::clients::{RegistryWorkload, query_registry};
 use super::process::{AgentProcess, send_http_request};
 use super::sessions::SessionStoreModel;
@@ -32,6 +33,8 @@ pub struct Coverage {
     pub guarded: u64,
     /// The number of external services.
     pub external: u64,
+    /// How often the response to a blocking query has changed.
+    pub woken: u64,
     /// The number of sessions created.
     pub sessions: u64,
     /// The number of sessions that an agent has ended.
@@ -46,7 +49,7 @@ pub struct Coverage {
 
 impl sim_kit::CoverageCounters for Coverage {
     fn add(&mut self, other: &Coverage) {
-        sim_kit::add_fields!(self, other: runs faults restarts guarded external sessions ended inherited without_catalog without_quorum);
+        sim_kit::add_fields!(self, other: runs faults restarts guarded external woken sessions ended inherited without_catalog without_quorum);
     }
 }
 
@@ -55,6 +58,7 @@ impl fmt::Display for Coverage {
         let Coverage { faults, restarts, guarded, external, sessions, ended, inherited, .. } = self;
         write!(f, "faults {faults}, restarts from disk {restarts}, guarded results {guarded}, ")?;
         write!(f, "external services {external}, sessions {sessions}, of which ended {ended}, ")?;
+        write!(f, "woken queries {}, ", self.woken)?;
         write!(f, "inherited defaults {inherited}, ")?;
         write!(f, "queries without a catalog {}, ", self.without_catalog)?;
         write!(f, "reads without a quorum {}", self.without_quorum)
@@ -213,7 +217,11 @@ impl AgentSimulation {
         }
         if self.has_load {
             workload.change_external_service(cluster, rng);
+            blocking_queries::change_something(cluster, rng);
             model.create_random_session(cluster, rng);
+        }
+        for host in 0..cluster.hosts.len() {
+            self.coverage.woken += blocking_queries::check(cluster, host)?;
         }
         workload.check_invariants(cluster)
     }
