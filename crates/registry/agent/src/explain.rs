@@ -5,7 +5,7 @@ use base::Time;
 use consul::acl::{AccessLevel, ResourceKind, TokenPermissions};
 use registry::model::Status;
 use registry::view::{Availability, InstanceView, InstanceWithAvailability, MassFailureGuard};
-use registry::{AvailabilityCause, Note, NoteSubject, Registry, ReportedCondition};
+use registry::{AvailabilityCause, NoteSubject, Registry, ReportedCondition};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -132,10 +132,8 @@ fn note_subject(instance: &InstanceView) -> NoteSubject {
     NoteSubject::Instance(instance.node.name.clone(), instance.id.clone())
 }
 
-/// A single empty note means that the notes were withdrawn.
 fn count_notes(registry: &Registry, subject: &NoteSubject) -> usize {
-    let notes = registry.notes(subject).notes;
-    if notes == [Note::default()] { 0 } else { notes.len() }
+    registry.notes(subject).notes.len()
 }
 
 const fn availability_name(availability: Availability) -> &'static str {

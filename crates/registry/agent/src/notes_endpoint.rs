@@ -11,7 +11,7 @@ use crate::peer_requests::{PeerRequest, PeerRequestEnvelope};
 use consul::acl::{AccessLevel, ResourceKind, TokenPermissions};
 use registry::model::{RecordKey, RecordValue, Weights};
 use registry::{
-    CausalSession, Note, NoteSubject, ReplicaBehindError, SubjectNotes, VersionVector, WatchTopic,
+    CausalSession, Note, NoteContext, NoteSubject, ReplicaBehindError, SubjectNotes, WatchTopic,
 };
 use serde::{Deserialize, Serialize};
 use std::net::SocketAddr;
@@ -67,7 +67,14 @@ pub(crate) async fn handle_request(
     request: &consul::ApiRequest<'_>,
     validator: &TokenPermissions,
 ) -> Result<NotesResponse, StatusAndMessage> {
-    let params = NotesParams::read(request)?;
+    let mut params = NotesParams::read(request)?;
+    if let NoteSubject::Instance(node, _) = &mut params.subject {
+        // Node names are case-insensitive, but a note applies only under the registered spelling.
+        let host = &datacenters.lan_host;
+        if let Some(name) = host.with_registry(|it, _, _| it.node_name(node).map(str::to_owned)) {
+            *node = name;
+        }
+    }
     let access = if request.method == "GET" { AccessLevel::Read } else { AccessLevel::Write };
     authorize(&datacenters.lan_host, validator, access, &params.subject)?;
     match request.method {
@@ -131,8 +138,7 @@ async fn read_notes(
     let NotesParams { subject, mut seen, agents } = params;
     let others = query_peers(host, agents, &PeerRequest::NotesContext(subject.clone())).await?;
     for answer in others {
-        let vector: VersionVector = minicbor::decode(&answer).unwrap_or_default();
-        seen.observe(&subject, &vector);
+        seen.observe(&subject, &minicbor::decode(&answer).unwrap_or_default());
     }
     wait_until_caught_up(host, &seen).await?;
     Ok(notes_response(host, &subject, seen))
@@ -146,7 +152,7 @@ async fn write_service_note(
     let NotesParams { subject, mut seen, agents } = params;
     let wanted: NoteJson =
         serde_json::from_slice(body).map_err(|error| (400, format!("invalid note: {error}")))?;
-    let vector = wanted.context.as_deref().map(str::parse::<VersionVector>).transpose();
+    let vector = wanted.context.as_deref().map(str::parse::<NoteContext>).transpose();
     let vector = vector.map_err(|error| (400, format!("Context: {error}")))?;
     wait_until_caught_up(host, &seen).await?;
     let weights = wanted
@@ -182,10 +188,7 @@ fn notes_response(
         text: note.text,
         context: None,
     };
-    let mut notes: Vec<NoteJson> = notes.into_iter().map(shape).collect();
-    if notes == [NoteJson::default()] {
-        notes.clear(); // an empty note means that the notes were withdrawn
-    }
+    let notes = notes.into_iter().map(shape).collect();
     NotesResponse { notes, context: vector.to_string(), seen: seen.to_string() }
 }
 

@@ -200,3 +200,21 @@ async fn a_registration_survives_a_crash_right_after_the_response() {
     let again = start(copy.path()).await.expect("loopback is there");
     assert!(ask(&again, "GET", "/v1/agent/services", "").await.1.contains("shop"));
 }
+
+#[tokio::test]
+async fn notes_ignore_the_case_of_names() {
+    let agent = start().await;
+    ask(&agent, "PUT", "/v1/agent/service/register", r#"{"Name": "shop"}"#).await;
+    let get = async |target: &str| ask(&agent, "GET", &format!("/v1/{target}"), "").await.1;
+    for [written, read] in [["service=Shop", "service=shop"], ["node=A&id=shop", "node=a&id=shop"]]
+    {
+        let note = r#"{"Disabled": true, "Text": "slow"}"#;
+        ask(&agent, "PUT", &format!("/v1/quorate/notes?{written}"), note).await;
+        assert!(get(&format!("quorate/notes?{read}")).await.contains("slow"), "{read}");
+        assert!(get("quorate/services").await.contains(r#""Notes":1"#), "{read}");
+        assert!(get("quorate/why/SHOP").await.contains("it was disabled"), "{read}");
+        ask(&agent, "PUT", &format!("/v1/quorate/notes?{read}"), "{}").await;
+        assert!(get(&format!("quorate/notes?{written}")).await.starts_with(r#"{"Notes":[],"#));
+        assert!(get("health/service/shop?passing").await.contains("shop"), "{read}");
+    }
+}

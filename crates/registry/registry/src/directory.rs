@@ -45,8 +45,8 @@ pub(crate) struct ServiceDirectory {
     /// Vanished records: they disappeared from their owner's state without being deleted.
     vanished: BTreeMap<RecordKey, VanishedRecordGrace>,
     /// The effect (`NoteEffect`) of operators' notes on services and instances. A service is listed
-    /// under its lowercase name, with one mark for each spelling of the name that has notes.
-    note_effects: BTreeMap<NoteSubject, BTreeMap<NoteSubject, NoteEffectsByService>>,
+    /// under its lowercase name.
+    note_effects: BTreeMap<NoteSubject, NoteEffectsByService>,
     /// Checks that are not passing: status, host and ID.
     failing: BTreeSet<(Status, NodeScopedId)>,
     /// When each service must be re-evaluated.

@@ -44,7 +44,8 @@ pub use limits::{
     VALUE_MAX,
 };
 pub use notes::{
-    CausalSession, Note, NoteSubject, ParseTokenError, ReplicaBehindError, SubjectNotes,
+    CausalSession, Note, NoteContext, NoteSubject, ParseTokenError, ReplicaBehindError,
+    SubjectNotes,
 };
 pub use registry::{CheckReport, Registry};
 pub use replica::Replica;

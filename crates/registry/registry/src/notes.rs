@@ -7,11 +7,19 @@
 //! replicate like any other record, and both sides of a partition can write them. Notes outlive
 //! their writers: when an agent dies, another agent adopts the notes that only the dead agent held.
 //!
+//! Service names are case-insensitive, but a note is stored under the spelling that its writer
+//! used, where agents of release 1.0 look for it. Each spelling has its own register. A read
+//! returns the notes of all spellings, and a write clears those of the other spellings.
+//!
 //! For causal consistency, clients carry a [`CausalSession`] from agent to agent. An agent rejects
 //! a request if the session has seen a note that the agent has not received yet. An agent also
 //! hides a note until it has received all notes that the note's writer had seen. Source: Terry and
 //! others, "Session guarantees for weakly consistent replicated data", 1994; Lloyd and others,
 //! "Don't settle for eventual", 2011.
+
+mod context;
+
+pub use context::NoteContext;
 
 use crate::causality::{MultiValueRegister, VersionVector, WriterId};
 use crate::hash;
@@ -41,6 +49,16 @@ pub enum NoteSubject {
     Instance(#[n(0)] String, #[n(1)] String),
 }
 
+impl NoteSubject {
+    /// The form that all spellings of this subject have in common.
+    pub(crate) fn lowercased(&self) -> NoteSubject {
+        match self {
+            NoteSubject::Service(name) => NoteSubject::Service(name.to_lowercase()),
+            NoteSubject::Instance(..) => self.clone(),
+        }
+    }
+}
+
 /// An annotation on a service or an instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Encode, Decode)]
 pub struct Note {
@@ -62,11 +80,11 @@ pub struct Note {
 /// The current notes on a service or an instance.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SubjectNotes {
-    /// The notes. There are several if they were written concurrently; a write that passes
-    /// `context` resolves the conflict.
+    /// The notes; none if they were cleared. There are several if they were written concurrently; a
+    /// write that passes `context` resolves the conflict.
     pub notes: Vec<Note>,
     /// The causal context to pass back with the next write.
-    pub context: VersionVector,
+    pub context: NoteContext,
     /// The services and instances for which notes are missing: the writer had seen those notes, but
     /// they did not reach this agent in time. They may be lost.
     pub misses: Vec<NoteSubject>,
@@ -136,6 +154,8 @@ struct NoteRecord {
 pub(crate) struct NoteStore {
     actor: WriterId,
     subjects: BTreeMap<NoteSubject, SubjectState>,
+    /// The keys of `subjects`, by their lowercase form.
+    spellings: BTreeMap<NoteSubject, BTreeSet<NoteSubject>>,
     /// Notes that arrived before their dependencies, with the arrival time.
     waiting: Vec<(NoteSubject, NoteRecord, Time)>,
 }
@@ -151,20 +171,26 @@ struct SubjectState {
 
 impl NoteStore {
     pub(crate) fn new(writer_id: WriterId) -> NoteStore {
-        NoteStore { actor: writer_id, subjects: BTreeMap::new(), waiting: Vec::new() }
+        let (subjects, spellings) = Default::default();
+        NoteStore { actor: writer_id, subjects, spellings, waiting: Vec::new() }
     }
 
     pub(crate) fn writer_id(&self) -> WriterId {
         self.actor
     }
 
+    /// The notes under all spellings of a subject. Cleared spellings add none.
     pub(crate) fn get(&self, subject: &NoteSubject) -> SubjectNotes {
-        let Some(state) = self.subjects.get(subject) else { return SubjectNotes::default() };
-        SubjectNotes {
-            notes: state.visible.siblings.values().cloned().collect(),
-            context: state.visible.siblings.context().clone(),
-            misses: state.misses.iter().cloned().collect(),
+        let (mut found, mut vectors) = (SubjectNotes::default(), CausalSession::default());
+        for spelling in self.spellings.get(&subject.lowercased()).into_iter().flatten() {
+            let state = &self.subjects[spelling];
+            if state.has_notes() {
+                found.notes.extend(state.visible.siblings.values().cloned());
+            }
+            found.misses.extend(state.misses.iter().cloned());
+            vectors.add(spelling, state.visible.siblings.context());
         }
+        SubjectNotes { context: NoteContext::new(subject, vectors), ..found }
     }
 
     /// Checks that this agent has seen everything that the session has.
@@ -178,9 +204,29 @@ impl NoteStore {
         }
     }
 
-    /// Builds the encoded key and record for a new note. The caller must then write the record and
-    /// update the session.
-    pub(crate) fn prepare_write(
+    /// Builds the records for a new note: its own, and an empty note for each other spelling that
+    /// has notes. The caller must then write the records and update the session.
+    pub(crate) fn prepare_writes(
+        &self,
+        subject: &NoteSubject,
+        note: Note,
+        seen: &NoteContext,
+        session: &CausalSession,
+    ) -> Result<Vec<RecordWrite>, RegistrationError> {
+        let mut seen = seen.by_spelling(subject);
+        let own = seen.remove(subject).unwrap_or_default();
+        let mut writes = vec![self.prepare_write(subject, note, &own, session)?];
+        for (other, seen) in &seen {
+            if !self.covers(other, seen)
+                || self.subjects.get(other).is_some_and(|it| it.has_notes())
+            {
+                writes.push(self.prepare_write(other, Note::default(), seen, session)?);
+            }
+        }
+        Ok(writes)
+    }
+
+    fn prepare_write(
         &self,
         subject: &NoteSubject,
         note: Note,
@@ -191,7 +237,9 @@ impl NoteStore {
         let mut record = self.subjects.get(subject).map(|e| e.visible.clone()).unwrap_or_default();
         record.siblings.put(self.actor, seen, note);
         record.dependencies.join(session);
-        record.dependencies.0.remove(subject);
+        // Spellings that depended on each other would both stay hidden at an agent that has neither.
+        let lowercase = subject.lowercased();
+        record.dependencies.0.retain(|other, _| other.lowercased() != lowercase);
         limits::validate_count("conflicting notes", record.siblings.values().len(), SIBLINGS_MAX)?;
         if !self.subjects.contains_key(subject) {
             limits::validate_count("subjects of notes", self.subjects.len() + 1, SUBJECTS_MAX)?;
@@ -213,6 +261,7 @@ impl NoteStore {
         }
         let state = self.subjects.entry(subject.clone()).or_default();
         state.owners.insert(Arc::clone(owner), record.siblings.context().clone());
+        self.spellings.entry(subject.lowercased()).or_default().insert(subject.clone());
         self.waiting.push((subject, record, now));
         self.publish_pending(now)
     }
@@ -277,9 +326,20 @@ impl NoteStore {
     }
 }
 
+impl SubjectState {
+    /// False if the notes were cleared.
+    fn has_notes(&self) -> bool {
+        self.visible.siblings.values().any(|note| *note != Note::default())
+    }
+}
+
 impl CausalSession {
     /// Records that the client has read or written this context.
-    pub fn observe(&mut self, subject: &NoteSubject, vector: &VersionVector) {
+    pub fn observe(&mut self, subject: &NoteSubject, context: &NoteContext) {
+        self.join(&CausalSession(context.by_spelling(subject)));
+    }
+
+    fn add(&mut self, subject: &NoteSubject, vector: &VersionVector) {
         if vector != &VersionVector::default() {
             self.0.entry(subject.clone()).or_default().join(vector);
         }
@@ -287,13 +347,13 @@ impl CausalSession {
 
     /// Records a write. It replaces the session's contents, because the write depends on everything
     /// the client had seen.
-    pub(crate) fn record_write(&mut self, subject: &NoteSubject, vector: &VersionVector) {
-        *self = CausalSession([(subject.clone(), vector.clone())].into());
+    pub(crate) fn record_write(&mut self, subject: &NoteSubject, context: &NoteContext) {
+        *self = CausalSession(context.by_spelling(subject));
     }
 
     fn join(&mut self, other: &CausalSession) {
         for (subject, vector) in &other.0 {
-            self.observe(subject, vector);
+            self.add(subject, vector);
         }
     }
 }
@@ -316,7 +376,7 @@ macro_rules! token {
         }
     )*};
 }
-token!(CausalSession VersionVector);
+token!(CausalSession NoteContext);
 
 fn decode_hex(text: &str) -> Option<Vec<u8>> {
     let (pairs, rest) = text.as_bytes().as_chunks::<2>();

@@ -130,29 +130,22 @@ impl ServiceDirectory {
         self.dirty.instances.insert(place);
     }
 
-    /// Applies a change in the operators' notes on a service or an instance.
+    /// Applies a change in the operators' notes on an instance, or on a service by its lowercase
+    /// name.
     pub(crate) fn apply_note_effects(
         &mut self,
         now: Time,
-        subject: &NoteSubject,
+        subject: NoteSubject,
         new: NoteEffectsByService,
     ) -> Vec<WatchTopic> {
-        let lowercase = match subject {
-            NoteSubject::Service(name) => NoteSubject::Service(lowercase_name(name).into_owned()),
-            NoteSubject::Instance(..) => subject.clone(),
-        };
-        let effects = self.note_effects.entry(lowercase.clone()).or_default();
         let old = match new.is_empty() {
-            true => effects.remove(subject),
-            false => effects.insert(subject.clone(), new.clone()),
+            true => self.note_effects.remove(&subject),
+            false => self.note_effects.insert(subject.clone(), new.clone()),
         };
-        if effects.is_empty() {
-            self.note_effects.remove(&lowercase);
-        }
         if old.unwrap_or_default() == new {
             return Vec::new();
         }
-        let places: Vec<NodeScopedId> = match &lowercase {
+        let places: Vec<NodeScopedId> = match &subject {
             NoteSubject::Service(name) => self
                 .services
                 .get(&**name)
@@ -188,7 +181,7 @@ impl ServiceDirectory {
         let own = NoteSubject::Instance(place.node.to_string(), place.id.to_string());
         let effects =
             [own, NoteSubject::Service(service.to_owned())].map(|it| self.note_effects.get(&it));
-        let effects = effects.into_iter().flatten().flat_map(BTreeMap::values).flatten();
+        let effects = effects.into_iter().flatten().flatten();
         let effects = effects.filter(|(of, _)| of.as_ref().is_none_or(|of| of == service));
         effects.fold(NoteEffect::default(), |all, (_, effect)| NoteEffect {
             is_disabled: all.is_disabled || effect.is_disabled,

@@ -5,16 +5,18 @@
 //! applies to an instance of another service.
 
 use super::Registry;
-use crate::causality::VersionVector;
 use crate::contract::{Output, WatchTopic};
 use crate::limits::RegistrationError;
 use crate::model::{RecordKey, RecordValue};
-use crate::notes::{CausalSession, Note, NoteSubject, ReplicaBehindError, SubjectNotes};
+use crate::notes::{
+    CausalSession, Note, NoteContext, NoteSubject, ReplicaBehindError, SubjectNotes,
+};
 use base::Time;
 
 impl Registry {
-    /// The notes on a service or an instance. Pass the returned `context` back with the next write,
-    /// and record that context in the client's session with [`see`](CausalSession::observe).
+    /// The notes on a service or an instance. The name of a service is case-insensitive. Pass the
+    /// returned `context` back with the next write, and record that context in the client's session
+    /// with [`CausalSession::observe`].
     #[must_use]
     pub fn notes(&self, subject: &NoteSubject) -> SubjectNotes {
         let mut notes = self.note_store.get(subject);
@@ -35,14 +37,14 @@ impl Registry {
         now: Time,
         subject: &NoteSubject,
         mut note: Note,
-        seen: &VersionVector,
+        seen: &NoteContext,
         session: &mut CausalSession,
         out: &mut Vec<Output>,
     ) -> Result<(), RegistrationError> {
         self.note_store.check_caught_up(session)?;
         note.service = self.service_of(subject).filter(|_| note != Note::default());
-        let write = self.note_store.prepare_write(subject, note, seen, session)?;
-        self.write_own_records(now, vec![write], out);
+        let writes = self.note_store.prepare_writes(subject, note, seen, session)?;
+        self.write_own_records(now, writes, out);
         session.record_write(subject, &self.note_store.get(subject).context);
         Ok(())
     }
@@ -69,7 +71,7 @@ impl Registry {
             let RecordKey::Service(node, id) = key else { continue };
             let subject = NoteSubject::Instance(node.clone(), id.clone());
             let SubjectNotes { notes, context: vector, .. } = self.note_store.get(&subject);
-            if notes.iter().any(|note| *note != Note::default()) {
+            if !notes.is_empty() {
                 let session = &mut CausalSession::default();
                 // An empty note that replaces all others exceeds no limit.
                 drop(self.write_service_note(
@@ -102,7 +104,7 @@ impl Registry {
         let mut topics = Vec::new();
         for subject in shown {
             let effects = self.note_store.get(&subject).effects();
-            topics.extend(self.directory.apply_note_effects(now, &subject, effects));
+            topics.extend(self.directory.apply_note_effects(now, subject.lowercased(), effects));
             topics.push(WatchTopic::Notes(subject));
         }
         topics

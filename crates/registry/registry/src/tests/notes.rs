@@ -3,8 +3,8 @@
 use super::network::{MINUTE, Network, SECOND, instance, name};
 use crate::model::Weights;
 use crate::{
-    CausalSession, Config, MembershipState, Note, NoteSubject, RegistrationError, Registry,
-    RegistrySnapshot, ReplicaBehindError, VersionVector, WatchTopic,
+    CausalSession, Config, MembershipState, Note, NoteContext, NoteSubject, RegistrationError,
+    Registry, RegistrySnapshot, ReplicaBehindError, VersionVector, WatchTopic,
 };
 use base::WallTime;
 
@@ -21,7 +21,7 @@ fn write(
     agent: usize,
     subject: &NoteSubject,
     note: Note,
-    seen: &VersionVector,
+    seen: &NoteContext,
 ) {
     write_as(network, agent, subject, note, seen, &mut CausalSession::default());
 }
@@ -31,7 +31,7 @@ fn write_as(
     agent: usize,
     subject: &NoteSubject,
     note: Note,
-    seen: &VersionVector,
+    seen: &NoteContext,
     session: &mut CausalSession,
 ) {
     let written = network
@@ -47,7 +47,7 @@ fn texts(network: &mut Network, agent: usize, subject: &NoteSubject) -> Vec<Stri
 fn concurrent_notes_are_kept_until_a_write_resolves_them() {
     let mut network = Network::new(4, 1);
     let web = about("web");
-    write(&mut network, 0, &web, text("first"), &VersionVector::default());
+    write(&mut network, 0, &web, text("first"), &NoteContext::default());
     network.converge(MINUTE);
     let seen = network.agent(0).notes(&web).context;
     network.cut(&[&[0, 1], &[2, 3]], true);
@@ -66,7 +66,7 @@ fn concurrent_notes_are_kept_until_a_write_resolves_them() {
     assert!(network.changed[3].contains(&WatchTopic::Notes(web.clone())));
     let seen = network.agent(3).notes(&web).context;
     // Round-trip the context through text, as a header would.
-    let seen: VersionVector = seen.to_string().parse().unwrap();
+    let seen: NoteContext = seen.to_string().parse().unwrap();
     write(&mut network, 3, &web, text("settled"), &seen);
     network.converge(MINUTE);
     assert!((0..4).all(|agent| texts(&mut network, agent, &web) == ["settled"]));
@@ -77,7 +77,7 @@ fn notes_survive_a_full_restart_and_the_loss_of_their_writer() {
     let mut network = Network::configured(4, 2, |config| config.dead_max = 10 * MINUTE);
     let web = about("web");
     let weights = Some(Weights { passing: 7, warning: 1 });
-    write(&mut network, 0, &web, Note { weights, ..text("heavy") }, &VersionVector::default());
+    write(&mut network, 0, &web, Note { weights, ..text("heavy") }, &NoteContext::default());
     network.converge(MINUTE);
     let files: Vec<Vec<u8>> =
         (0..4).map(|agent| network.agent(agent).snapshot(WallTime(0)).encode()).collect();
@@ -108,10 +108,10 @@ fn disabled_instance_is_not_offered_until_enabled() {
     network.converge(MINUTE);
     let subject = NoteSubject::Instance("agent-0".into(), "a".into());
     let off = Note { is_disabled: true, ..text("maintenance") };
-    write(&mut network, 1, &subject, off.clone(), &VersionVector::default());
+    write(&mut network, 1, &subject, off.clone(), &NoteContext::default());
     network.run(SECOND);
     assert_eq!(network.offered(0, "web"), ["b"]);
-    write(&mut network, 1, &about("web"), off, &VersionVector::default());
+    write(&mut network, 1, &about("web"), off, &NoteContext::default());
     network.run(SECOND);
     assert!(network.offered(0, "web").is_empty(), "it was said on purpose");
     for subject in [subject, about("web")] {
@@ -132,7 +132,7 @@ fn note_ends_with_its_instance() {
         let first = instance("agent-0", "a", "web");
         network.register(0, std::slice::from_ref(&first));
         network.converge(MINUTE);
-        write(&mut network, 1, &subject, off.clone(), &VersionVector::default());
+        write(&mut network, 1, &subject, off.clone(), &NoteContext::default());
         network.run(SECOND * u32::from(!is_concurrent));
         network.deregister(0, &first.0);
         network.register(0, &[instance("agent-0", "a", service)]);
@@ -156,13 +156,13 @@ fn weights_in_notes_override_the_providers() {
         view.instances.iter().map(|l| l.instance.service.weights.passing).collect::<Vec<_>>()
     };
     let before = network.agent(0).service("web").index;
-    write(&mut network, 1, &about("web"), weighing(7), &VersionVector::default());
+    write(&mut network, 1, &about("web"), weighing(7), &NoteContext::default());
     network.run(SECOND);
     assert_eq!(told(&mut network), [7, 7]);
     assert!(network.agent(0).service("web").index > before, "who waits is told");
     let one = NoteSubject::Instance("agent-0".into(), "b".into());
-    write(&mut network, 1, &one, weighing(30), &VersionVector::default());
-    write(&mut network, 0, &one, weighing(20), &VersionVector::default());
+    write(&mut network, 1, &one, weighing(30), &NoteContext::default());
+    write(&mut network, 0, &one, weighing(20), &NoteContext::default());
     network.run(SECOND);
     assert_eq!(told(&mut network), [7, 20], "one's own go first, and of two the least");
 }
@@ -175,7 +175,7 @@ fn lagging_agent_rejects_a_session() {
     network.cut_link(0, 2, true);
     network.cut_link(2, 0, true);
     let mut session = CausalSession::default();
-    write_as(&mut network, 0, &web, text("mine"), &VersionVector::default(), &mut session);
+    write_as(&mut network, 0, &web, text("mine"), &NoteContext::default(), &mut session);
     network.run(SECOND / 2);
     let token = session.to_string();
     let mut session: CausalSession = token.parse().unwrap();
@@ -185,7 +185,7 @@ fn lagging_agent_rejects_a_session() {
         "its own write"
     );
     assert_eq!(network.agent(1).check_caught_up(&session), Ok(()));
-    let (now, seen, out) = (network.now, &VersionVector::default(), &mut Vec::new());
+    let (now, seen, out) = (network.now, &NoteContext::default(), &mut Vec::new());
     let second =
         network.agent(2).write_service_note(now, &db, text("second"), seen, &mut session, out);
     assert_eq!(
@@ -211,7 +211,7 @@ fn empty_session_is_accepted_and_invalid_token_is_rejected() {
     assert!(error.contains("a new session needs no token and can start at any agent"));
     for text in ["", "0", "zz", "ff", "a1", "ü"] {
         assert!(
-            text.parse::<CausalSession>().is_err() && text.parse::<VersionVector>().is_err(),
+            text.parse::<CausalSession>().is_err() && text.parse::<NoteContext>().is_err(),
             "{text:?}"
         );
     }
@@ -226,11 +226,11 @@ fn note_is_not_shown_before_its_dependency() {
     network.cut_link(0, 2, true);
     network.cut_link(2, 0, true);
     network.closed.insert((2, 1));
-    write(&mut network, 0, &question, text("which?"), &VersionVector::default());
+    write(&mut network, 0, &question, text("which?"), &NoteContext::default());
     network.run(SECOND / 2);
     let mut session = CausalSession::default();
     session.observe(&question, &network.agent(1).notes(&question).context);
-    write_as(&mut network, 1, &answer, text("this one"), &VersionVector::default(), &mut session);
+    write_as(&mut network, 1, &answer, text("this one"), &NoteContext::default(), &mut session);
     network.run(SECOND / 2);
     assert_eq!(texts(&mut network, 1, &answer), ["this one"]);
     assert!(texts(&mut network, 2, &answer).is_empty(), "the question has not come yet");
@@ -246,9 +246,9 @@ fn lost_dependency_is_reported_with_the_note() {
     network.converge(MINUTE);
     let (question, answer) = (about("question"), about("answer"));
     let mut lost = Network::new(1, 8);
-    write(&mut lost, 0, &question, text("which?"), &VersionVector::default());
+    write(&mut lost, 0, &question, text("which?"), &NoteContext::default());
     let mut session = CausalSession::default();
-    write_as(&mut lost, 0, &answer, text("x"), &VersionVector::default(), &mut session);
+    write_as(&mut lost, 0, &answer, text("x"), &NoteContext::default(), &mut session);
     // An agent that has seen `question` writes `answer`, and only that write reaches the others.
     let vector = lost.agent(0).notes(&question).context;
     session.observe(&question, &vector);
@@ -260,7 +260,7 @@ fn lost_dependency_is_reported_with_the_note() {
             now,
             &answer,
             text("this one"),
-            &VersionVector::default(),
+            &NoteContext::default(),
             &mut session,
             &mut out,
         )
@@ -275,4 +275,75 @@ fn lost_dependency_is_reported_with_the_note() {
     let notes = network.agent(1).notes(&answer);
     assert!(notes.notes.contains(&text("this one")));
     assert_eq!(notes.misses, [question]);
+}
+
+#[test]
+fn a_note_is_shown_and_cleared_under_any_spelling() {
+    let mut network = Network::new(2, 9);
+    network.register(0, &[instance("agent-0", "a", "shop")]);
+    let off = |why| Note { is_disabled: true, ..text(why) };
+    // Writes without a context leave what release 1.0 stores: unrelated notes for each spelling.
+    write(&mut network, 0, &about("Shop"), off("first"), &NoteContext::default());
+    write(&mut network, 1, &about("SHOP"), off("second"), &NoteContext::default());
+    network.converge(MINUTE);
+    assert_eq!(texts(&mut network, 0, &about("shop")), ["second", "first"]);
+    let seen = network.agent(0).notes(&about("sHop")).context.to_string().parse().unwrap();
+    write(&mut network, 1, &about("shop"), off("third"), &seen);
+    network.converge(MINUTE);
+    assert_eq!(texts(&mut network, 0, &about("Shop")), ["third"]);
+    assert!(network.offered(0, "shop").is_empty());
+    let seen = network.agent(0).notes(&about("Shop")).context;
+    let mut session = CausalSession::default();
+    write_as(&mut network, 0, &about("Shop"), Note::default(), &seen, &mut session);
+    assert!(network.agent(1).check_caught_up(&session).is_err());
+    network.converge(MINUTE);
+    assert_eq!(network.agent(1).check_caught_up(&session), Ok(()));
+    assert!(texts(&mut network, 1, &about("SHOP")).is_empty());
+    assert_eq!(network.offered(1, "shop"), ["a"]);
+}
+
+#[test]
+fn spellings_do_not_wait_for_each_other_at_a_new_agent() {
+    let (mut network, mut session) = (Network::new(2, 13), CausalSession::default());
+    for name in ["Shop", "shop", "Shop"] {
+        let seen = network.agent(0).notes(&about(name)).context;
+        write_as(&mut network, 0, &about(name), text(name), &seen, &mut session);
+    }
+    network.converge(MINUTE);
+    network.start(1);
+    network.converge(10 * SECOND);
+    assert_eq!(texts(&mut network, 1, &about("shop")), ["Shop"]);
+}
+
+#[test]
+fn a_write_keeps_the_notes_that_it_has_not_seen_under_another_spelling() {
+    let mut network = Network::new(1, 10);
+    write(&mut network, 0, &about("Shop"), text("seen"), &NoteContext::default());
+    let seen = network.agent(0).notes(&about("Shop")).context;
+    // This note has the same writer and counter as the first, in another register.
+    write(&mut network, 0, &about("shop"), text("unseen"), &NoteContext::default());
+    write(&mut network, 0, &about("shop"), text("new"), &seen);
+    assert_eq!(texts(&mut network, 0, &about("SHOP")), ["unseen", "new"]);
+}
+
+#[test]
+fn a_context_clears_nothing_on_another_service() {
+    let mut network = Network::new(1, 11);
+    write(&mut network, 0, &about("db"), text("kept"), &NoteContext::default());
+    let seen = network.agent(0).notes(&about("db")).context;
+    write(&mut network, 0, &about("web"), Note::default(), &seen);
+    assert_eq!(texts(&mut network, 0, &about("db")), ["kept"]);
+}
+
+#[test]
+fn contexts_are_exchanged_with_release_1_0() {
+    let (mut network, shop) = (Network::new(1, 12), about("Shop"));
+    write(&mut network, 0, &shop, text("old"), &NoteContext::default());
+    let context = network.agent(0).notes(&shop).context;
+    // That release decodes and encodes a bare vector.
+    let vector: VersionVector = minicbor::decode(&minicbor::to_vec(&context).unwrap()).unwrap();
+    assert_eq!(vector, context.vector);
+    let seen = minicbor::decode(&minicbor::to_vec(&vector).unwrap()).unwrap();
+    write(&mut network, 0, &shop, text("new"), &seen);
+    assert_eq!(texts(&mut network, 0, &shop), ["new"]);
 }

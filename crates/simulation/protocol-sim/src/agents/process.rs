@@ -129,7 +129,7 @@ impl GossipProgram for AgentProcess {
             let host = cluster.hosts.iter().find(|host| host.swim.as_ref().is_some_and(is_writer));
             host.map_or(format!("ended run: {count}"), |it| format!("agent {}: {count}", it.name))
         };
-        let mut vector: Vec<_> = context.iter().map(count_of).collect();
+        let mut vector: Vec<_> = context.vector.iter().map(count_of).collect();
         vector.sort();
         fields.push(("overrides", comma_separated(texts)));
         fields.push(("version vector", comma_separated(vector)));
