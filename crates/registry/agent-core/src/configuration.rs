@@ -205,6 +205,7 @@ impl AgentCore {
             address: address.clone(),
             tagged_addresses,
             meta: config.meta.clone(),
+            api: self.agent_info.api,
         }
     }
 }

@@ -12,6 +12,7 @@ use base::{Machine, Rng, Time, WallTime};
 use bytes::Bytes;
 use consul::{AgentInfo, ResponseBodyCache};
 use health::{RunId, ValidDefinition};
+use registry::model::AgentApi;
 use registry::{MembershipState, Registry, WatchTopic};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -170,6 +171,11 @@ impl AgentCore {
     #[must_use]
     pub fn agent_info(&self) -> &AgentInfo {
         &self.agent_info
+    }
+
+    /// Sets what this agent announces about its HTTP API. Call it before [`AgentCore::configure`].
+    pub fn set_api(&mut self, api: Option<AgentApi>) {
+        self.agent_info.api = api;
     }
 
     /// The gossip layer, which tracks the membership.

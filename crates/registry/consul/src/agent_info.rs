@@ -2,6 +2,7 @@
 
 use crate::acl::TokenStore;
 use registry::MembershipState;
+use registry::model::AgentApi;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,6 +20,8 @@ pub struct AgentInfo {
     pub address: String,
     /// The gossip port.
     pub port: u16,
+    /// This agent's HTTP API, if it has one on a fixed port.
+    pub api: Option<AgentApi>,
     /// The version of Quorate.
     pub version: String,
     /// The tokens of clients.

@@ -36,6 +36,7 @@ pub(crate) fn register(
     let mut fields = BodyFields::parse(request.request.body)?;
     let name = registered_node_name(api, fields.take_string("Node")?);
     let node = Node {
+        api: None,
         id: fields.take_string("ID")?,
         address: fields.take_string("Address")?,
         tagged_addresses: fields.take_string_map("TaggedAddresses")?,

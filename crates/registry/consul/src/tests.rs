@@ -34,7 +34,13 @@ impl Agent {
         let mut registry = Registry::new(Config::new("a1", 0), now, Rng::new(1));
         let meta = [("rack".to_owned(), "r7".to_owned())].into();
         let tagged_addresses = [("lan".to_owned(), "10.0.0.1".to_owned())].into();
-        let node = Node { id: "n-1".into(), address: "10.0.0.1".into(), tagged_addresses, meta };
+        let node = Node {
+            id: "n-1".into(),
+            address: "10.0.0.1".into(),
+            tagged_addresses,
+            meta,
+            api: None,
+        };
         let mut out = Vec::new();
         let node = (RecordKey::Node("a1".into()), RecordValue::Node(node));
         registry.register(now, &[node], &mut out).unwrap();

@@ -70,7 +70,29 @@ pub struct Node {
     /// Metadata set by the operator.
     #[n(3)]
     pub meta: BTreeMap<String, String>,
+    /// The HTTP API of the host's agent. `None` if there is none, or if the agent runs release 1.0.
+    #[n(4)]
+    pub api: Option<AgentApi>,
 }
+
+/// What an agent announces about its HTTP API. The service [`API_SERVICE`] is derived from it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Encode, Decode)]
+pub struct AgentApi {
+    /// Its port.
+    #[n(0)]
+    pub port: u16,
+    /// Whether it listens on the host's address, and not only on others such as loopback.
+    #[n(1)]
+    pub is_reachable: bool,
+    /// Whether the agent's configuration is that of a Consul server.
+    #[n(2)]
+    pub is_server: bool,
+}
+
+/// The name of the service under which clients find an HTTP API, and the ID of its instances.
+pub const API_SERVICE: &str = "consul";
+/// The owner that queries report for the instances that each agent derives for [`API_SERVICE`].
+pub const API_OWNER: &str = "(api)";
 
 /// One instance of a service.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Encode, Decode)]
