@@ -17,6 +17,7 @@ use base::mix;
 use consul::acl::{AccessLevel, ResourceKind};
 use quorate_client::{Builder, Cache, CacheSnapshot, Error, LockGuard, Transaction, ZnodeMode};
 use registry::Registry;
+use registry::model::API_OWNER;
 use registry::view::InstanceView;
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -203,6 +204,7 @@ fn registered_instances(registry: &mut Registry) -> RegisteredInstances {
         let view = registry.service(name);
         registered.digest = mix(registered.digest ^ view.index);
         let listed = view.instances.iter().filter(|one| one.instance.service.name == *name);
+        let listed = listed.filter(|one| one.instance.owner != API_OWNER);
         let listed = listed.map(|one| (Arc::clone(&one.instance), one.availability.is_offered()));
         registered.instances.extend(listed);
     }

@@ -105,7 +105,8 @@ impl GossipHost {
             None => own_address(bind.ip()).ok_or(StartError::Advertise)?,
         };
         let address = SocketAddr::new(ip, port);
-        let (member, dir) = build_core(options, address)?;
+        let (mut member, dir) = build_core(options, address)?;
+        member.set_api(options.announced_api(ip));
         let inner = Arc::new(GossipHostInner {
             core: Mutex::new(member),
             datagrams,

@@ -6,6 +6,7 @@ use crate::config::{Config, Secret};
 use crate::datacenters::DATACENTER_TAG;
 use keyring::Keyring;
 use quorate_client::{Builder, Client, Properties};
+use registry::model::AgentApi;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -153,6 +154,21 @@ impl AgentOptions {
         self.ensemble.is_some() && can_protect
     }
 
+    /// The port that an agent with this advertised address offers for the service `consul`: the
+    /// first that other hosts can reach, and otherwise the first.
+    pub(crate) fn announced_api(&self, advertised: IpAddr) -> Option<AgentApi> {
+        let ports = self.http.iter().chain(&self.https).filter(|address| address.port() != 0);
+        let apis = ports.map(|address| {
+            let ip = address.ip();
+            let is_reachable = match ip.is_unspecified() {
+                true => ip.is_ipv6() || advertised.is_ipv4(),
+                false => ip == advertised || ip == self.bind.ip(),
+            };
+            AgentApi { port: address.port(), is_reachable, is_server: self.config.server }
+        });
+        apis.min_by_key(|api| !api.is_reachable)
+    }
+
     /// The settings of the same agent as a member of the WAN pool.
     pub(crate) fn for_wan_pool(&self, options: &WanOptions) -> AgentOptions {
         let name = format!("{}.{}", self.name, self.datacenter);
@@ -168,5 +184,24 @@ impl AgentOptions {
                 SocketAddr::new(self.config.serf_wan.unwrap_or(self.bind.ip()), options.port),
             )
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::AgentOptions;
+
+    #[test]
+    fn an_agent_announces_a_port_that_other_hosts_can_reach() {
+        let announced = |http: &[&str], https: &[&str]| {
+            let parse = |all: &[&str]| all.iter().map(|it| it.parse().unwrap()).collect();
+            let defaults = AgentOptions::new("a", ([0; 4], 8301).into());
+            let options = AgentOptions { http: parse(http), https: parse(https), ..defaults };
+            options.announced_api([10, 0, 0, 1].into()).map(|api| (api.port, api.is_reachable))
+        };
+        assert_eq!(announced(&[], &[]), None);
+        assert_eq!(announced(&["127.0.0.1:1", "172.17.0.1:2"], &[]), Some((1, false)));
+        assert_eq!(announced(&["127.0.0.1:1"], &["10.0.0.1:2"]), Some((2, true)));
+        assert_eq!(announced(&["0.0.0.0:1"], &["0.0.0.0:2"]), Some((1, true)));
     }
 }

@@ -1,7 +1,7 @@
 //! The membership endpoints: this agent, the known members, joining and leaving.
 
 use crate::acl::{AccessLevel, ResourceKind};
-use crate::agent::own_host_view;
+use crate::agent::{own_host_view, own_instances};
 use crate::agent_info::GossipMember;
 use crate::api::{ApiContext, RoutedRequest};
 use crate::contract::{ResponseOrWait, SideEffect};
@@ -20,9 +20,10 @@ pub(crate) fn describe_self(
     request.rules.require_access(ResourceKind::Agent, AccessLevel::Read, &api.agent_info.name)?;
     let (_, host) = own_host_view(api);
     let meta = host.as_ref().map(|host| &host.node.node.meta);
-    let (services, checks) = host.as_ref().map_or((0, 0), |host| {
+    let services = own_instances(&host, &api.agent_info.name).count();
+    let checks = host.as_ref().map_or(0, |host| {
         let own = host.instances.iter().map(|instance| instance.checks.len());
-        (host.instances.len(), own.sum::<usize>() + host.node.checks.len())
+        own.sum::<usize>() + host.node.checks.len()
     });
     let agent_info = api.agent_info;
     let member = agent_info.members.iter().find(|member| member.name == agent_info.name);

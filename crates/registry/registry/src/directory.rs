@@ -5,6 +5,7 @@
 //! Invariant: if a result changes, its index increases and its topic is reported. The index of a
 //! service increases only if something about its instances or their hosts changes.
 
+mod api_service;
 mod claims;
 mod explain;
 mod flaps;
@@ -23,6 +24,7 @@ use crate::contract::{MembershipState, WatchTopic};
 use crate::model::{RecordKey, Status};
 use crate::notes::{NoteEffectsByService, NoteSubject};
 use crate::owner::ValueChange;
+use api_service::ApiCandidates;
 use base::Time;
 use claims::{CompetingClaims, KeyClaim};
 use group::{NodeScopedId, ServiceInstanceSet};
@@ -42,6 +44,7 @@ pub(crate) struct ServiceDirectory {
     /// By the lowercase name, because service names are case-insensitive.
     services: BTreeMap<Arc<str>, ServiceInstanceSet>,
     competing_claims: CompetingClaims,
+    api_candidates: ApiCandidates,
     /// Vanished records: they disappeared from their owner's state without being deleted.
     vanished: BTreeMap<RecordKey, VanishedRecordGrace>,
     /// The effect (`NoteEffect`) of operators' notes on services and instances. A service is listed
@@ -102,6 +105,7 @@ impl ServiceDirectory {
             hosts: BTreeMap::new(),
             services: BTreeMap::new(),
             competing_claims: CompetingClaims::default(),
+            api_candidates: ApiCandidates::default(),
             vanished: BTreeMap::new(),
             note_effects: BTreeMap::new(),
             failing: BTreeSet::new(),
@@ -234,6 +238,7 @@ impl ServiceDirectory {
 
     /// Re-evaluates everything that was touched, and returns the topics whose results changed.
     fn reevaluate_dirty(&mut self, now: Time) -> Vec<WatchTopic> {
+        self.update_api_service(now);
         let DirtySet { instances, hosts, mut affected_hosts, mut services, mut names, checks } =
             std::mem::take(&mut self.dirty);
         let index = self.index;

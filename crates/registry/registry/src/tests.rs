@@ -2,6 +2,7 @@
 //!
 //! | module | covers |
 //! |---|---|
+//! | `api_service` | which agents the service `consul` lists |
 //! | `comparisons` | lost rumours, anti-entropy, deletions that race older copies, dead agents |
 //! | `health` | health, the mass-failure guard, rolling restarts |
 //! | `limits` | registration limits and unusual names |
@@ -11,6 +12,7 @@
 //!
 //! Version vectors, siblings and lost identities are tested in `causality::tests`.
 
+mod api_service;
 mod comparisons;
 mod external;
 mod health;

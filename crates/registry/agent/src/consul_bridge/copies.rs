@@ -8,7 +8,9 @@
 use crate::clock::wall_time;
 use base::Time;
 use consul::acl::{AccessLevel, ResourceKind, TokenPermissions};
-use registry::model::{Check, Node, RecordKey, RecordValue, ServiceInstance, Status, Weights};
+use registry::model::{
+    API_SERVICE, Check, Node, RecordKey, RecordValue, ServiceInstance, Status, Weights,
+};
 use registry::view::{InstanceView, InstanceWithAvailability};
 use registry::{Output, Registry};
 use serde::Deserialize;
@@ -80,7 +82,7 @@ impl CatalogSnapshot {
         for ConsulHealthEntry { node, service, checks } in entries {
             // Skip Consul's own servers and its service mesh proxies, which are of no use on the
             // other side.
-            if service.service == "consul" || !service.kind.is_empty() {
+            if service.service == API_SERVICE || !service.kind.is_empty() {
                 continue;
             }
             let weight =
@@ -120,7 +122,8 @@ impl CatalogSnapshot {
         validator: &TokenPermissions,
     ) -> CatalogSnapshot {
         let mut catalog = CatalogSnapshot::default();
-        for name in registry.services().1.keys() {
+        // In Consul, that name must keep leading to Consul's own servers.
+        for name in registry.services().1.keys().filter(|name| *name != API_SERVICE) {
             for InstanceWithAvailability { instance, availability } in
                 &registry.service(name).instances
             {

@@ -9,7 +9,7 @@ use crate::gossip::GossipCluster;
 use agent_core::Output;
 use base::{Rng, Time};
 use consul::{ApiRequest, ApiResponse, ResponseOrWait};
-use registry::model::{RecordKey, RecordValue, ServiceInstance, Weights};
+use registry::model::{AgentApi, Node, RecordKey, RecordValue, ServiceInstance, Weights};
 use registry::{CausalSession, Note, NoteSubject, WatchTopic};
 use sim_kit::Violation;
 use std::collections::BTreeSet;
@@ -110,7 +110,7 @@ pub(super) fn change_something(cluster: &mut AgentCluster, rng: &mut Rng) {
     let service = |fields| format!(r#""Service":{{"ID":"{id}","Service":"{name}",{fields}}}"#);
     let check =
         |of| format!(r#""Check":{{"Name":"c{of}","ServiceID":"{of}","Status":"{status}"}}"#);
-    let (verb, body) = match rng.below(11) {
+    let (verb, body) = match rng.below(12) {
         0 => ("register", format!("{host},{},{}", service(r#""Port":1"#.to_owned()), check(id))),
         1 | 2 => ("register", format!("{keep},{}", service(format!(r#""Tags":["t{number}"]"#)))),
         3 => ("register", format!("{keep},{}", check(*rng.pick(&[id, ""])))),
@@ -119,6 +119,7 @@ pub(super) fn change_something(cluster: &mut AgentCluster, rng: &mut Rng) {
         6 => ("deregister", format!(r#""Node":"{node}""#)),
         7 => return write_note(cluster, at, NoteSubject::Service(name.to_owned()), rng),
         8 => return write_note(cluster, at, NoteSubject::Instance(node.into(), id.into()), rng),
+        9 => return announce_api(cluster, at, rng),
         _ => return write_single_record(cluster, at, node, rng),
     };
     send_http_request(cluster, at, "PUT", &format!("/v1/catalog/{verb}"), &format!("{{{body}}}"));
@@ -132,6 +133,20 @@ fn write_note(cluster: &mut AgentCluster, at: usize, subject: NoteSubject, rng: 
             let (seen, session) = (registry.notes(&subject).context, &mut CausalSession::default());
             let written = registry.write_service_note(now, &subject, note, &seen, session, out);
             written.expect("the note is within the limits");
+        });
+    });
+}
+
+/// Changes what an agent announces for the service `consul`.
+fn announce_api(cluster: &mut AgentCluster, at: usize, rng: &mut Rng) {
+    let api = AgentApi { port: 8500, is_reachable: !rng.one_in(4), is_server: rng.one_in(4) };
+    with_agent(cluster, at, |agent, now, out| {
+        agent.core.with_registry(now, out, |registry, out| {
+            let key = RecordKey::Node(registry.name().to_owned());
+            if let Some(RecordValue::Node(node)) = registry.own_record(&key) {
+                let records = [(key, RecordValue::Node(Node { api: Some(api), ..node }))];
+                registry.register(now, &records, out).expect("the record is valid");
+            }
         });
     });
 }
@@ -157,7 +172,7 @@ fn write_single_record(cluster: &mut AgentCluster, at: usize, node: &str, rng: &
 type AgentCluster = GossipCluster<AgentProcess>;
 
 /// Every endpoint that the registry serves with an index or a content hash.
-const TARGETS: [&str; 22] = [
+const TARGETS: [&str; 23] = [
     "/v1/agent/service/web",
     "/v1/catalog/node/a1",
     "/v1/catalog/node/edge",
@@ -174,6 +189,7 @@ const TARGETS: [&str; 22] = [
     "/v1/health/node/Edge",
     "/v1/health/service/cart",
     "/v1/health/service/cart?passing",
+    "/v1/health/service/consul",
     "/v1/health/service/job",
     "/v1/health/service/web?passing",
     "/v1/health/state/any",

@@ -5,7 +5,7 @@ use crate::gossip::GossipCluster;
 use crate::gossip::host::address;
 use base::{Rng, Time};
 use registry::Registry;
-use registry::model::Status;
+use registry::model::{API_OWNER, Status};
 use registry::view::MEMBER_CHECK;
 use sim_kit::Violation;
 use std::time::Duration;
@@ -189,6 +189,7 @@ impl RegistryWorkload {
                         registry.node(name).1.map(|host| host.instances).unwrap_or_default();
                     instances
                         .iter()
+                        .filter(|it| it.owner != API_OWNER)
                         .filter(|it| it.address() == address && it.status == *status)
                         .count()
                         != 2

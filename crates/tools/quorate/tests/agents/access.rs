@@ -38,6 +38,10 @@ fn tokens_from_files_protect_every_interface_and_are_reloaded() {
         let services = agent.send(&format!("GET /v1/catalog/services{query}"), header, "");
         assert!(services.ends_with(r#"{"web":[]}"#), "{services}");
     }
+    assert!(agent.get("health/service/consul?token=hush").ends_with("[]"));
+    let port = format!(r#""Port":{}"#, agent.http);
+    assert!(agent.get("health/service/consul?passing&token=root").contains(&port));
+    assert!(!agent.resolve("consul.service.consul").contains(" A:"));
     agent.put("kv/web/a?token=hush", "");
     agent.put("kv/db/a?token=root", "");
     assert!(agent.get("kv/?keys&token=hush").ends_with(r#"["web/a"]"#));

@@ -56,7 +56,7 @@ fn status_survives_a_crash_and_a_reload_and_a_bad_file_changes_nothing() {
     assert!(call("setMaintenance", "{}").contains("readOnly"));
     agent.write("conf/orders.hcl", "");
     agent.put("agent/reload", "");
-    assert!(agent.get("catalog/services").ends_with("{}"));
+    assert!(agent.get("catalog/services").ends_with(r#"{"consul":[]}"#));
 }
 
 #[test]
@@ -156,11 +156,12 @@ fn watch_calls_its_handler_for_each_change_and_not_for_a_reload() {
     let watch = r#"watches = [{ type = "services", args = ["sh", "-c", "cat >> seen"] }]"#;
     let agent = Agent::started("a", watch);
     let has = |lines: &str| eventually(lines, || Some(agent.read("seen")).filter(|it| it != lines));
-    has("{}\n");
+    let first = "{\"consul\":[]}\n";
+    has(first);
     agent.write("conf/more.hcl", &format!("\n\n{watch}"));
     agent.put("agent/reload", "");
     agent.put("agent/service/register", r#"{"Name":"db"}"#);
-    has("{}\n{\"db\":[]}\n");
+    has(&format!("{first}{{\"consul\":[],\"db\":[]}}\n"));
 }
 
 /// Another Quorate agent stands in for Consul here. `interop/registry/move-from-consul` uses a real
@@ -176,6 +177,8 @@ fn bridge_copies_instances_both_ways_and_keeps_them_while_the_other_side_is_down
     other.put("agent/check/pass/up", "");
     other.shows("health/service/mail?passing", "b-quorate", true);
     second.shows("health/service/orders?passing", "old-consul", true);
+    assert!(!other.get("catalog/service/consul").contains("-quorate"));
+    assert!(!second.get("catalog/service/consul").contains("old-consul"));
     drop(first);
     other.put("agent/check/fail/up", "");
     second.shows("health/service/orders?passing", "old-consul", false);

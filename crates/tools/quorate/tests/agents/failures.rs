@@ -91,7 +91,7 @@ fn external_service_outlives_the_agent_that_registered_it() {
     assert!(!(stays.get("catalog/nodes") + &stays.get("agent/members")).contains("leaves"));
     assert!(stays.get("health/service/db?passing").contains(r#""Node":"x""#));
     stays.put("catalog/deregister", r#"{"Node":"X"}"#);
-    assert!(stays.get("catalog/services").ends_with("{}"));
+    assert!(stays.get("catalog/services").ends_with(r#"{"consul":[]}"#));
 }
 
 #[test]
