@@ -76,15 +76,17 @@ impl GossipQueue {
     /// Appends as many updates to a datagram as fit in `budget` bytes. An update is removed once it
     /// has been sent `sent_max` times.
     pub(crate) fn fill_datagram(&mut self, datagram: &mut Vec<u8>, budget: usize, sent_max: u32) {
-        let mut taken = Vec::new();
+        let (mut taken, mut skipped) = (Vec::new(), 0);
         for (_, subject) in &self.order {
             let update = self.items.get(subject).expect("the order has what the items have");
             let bytes = update.bytes.as_slice();
             if datagram.len() + bytes.len() <= budget {
                 datagram.extend_from_slice(bytes);
                 taken.push(*subject);
-            } else if datagram.len() + UPDATE_MIN > budget {
+            } else if datagram.len() + UPDATE_MIN > budget || skipped == SKIPPED_MAX {
                 break;
+            } else {
+                skipped += 1;
             }
         }
         for subject in taken {
@@ -101,12 +103,15 @@ impl GossipQueue {
 /// Maximum number of queued updates. It exceeds the number of members that a cluster should have.
 /// On overflow, the update that has been sent most often is dropped.
 const QUEUE_MAX: usize = 16_384;
+/// How many updates that do not fit are passed over in search of a smaller one. Without a limit,
+/// each datagram would cost a scan of the whole queue, which is longest when the member is busiest.
+const SKIPPED_MAX: usize = 8;
 /// Lower bound on the size of an update, in bytes.
 const UPDATE_MIN: usize = 24;
 
 #[cfg(test)]
 mod tests {
-    use super::{GossipQueue, QUEUE_MAX, UpdateSubject};
+    use super::{GossipQueue, QUEUE_MAX, SKIPPED_MAX, UpdateSubject};
     use crate::id::MemberId;
 
     fn subject(number: u64) -> UpdateSubject {
@@ -132,6 +137,16 @@ mod tests {
         assert_eq!(next(&mut queue, 100), [9]);
         assert_eq!((0..9).map(|_| next(&mut queue, 100).len()).sum::<usize>(), 5);
         assert!(queue.is_empty() && queue.order.is_empty());
+    }
+
+    #[test]
+    fn the_search_for_an_update_that_fits_is_bounded() {
+        for (large, expected) in [(SKIPPED_MAX, vec![1]), (SKIPPED_MAX + 1, vec![])] {
+            let mut queue = GossipQueue::default();
+            queue.put(subject(0), (0, 0), vec![1; 100]);
+            (1..=large as u64).for_each(|n| queue.put(subject(n), (0, 0), vec![2; 200]));
+            assert_eq!(next(&mut queue, 150), expected);
+        }
     }
 
     #[test]
