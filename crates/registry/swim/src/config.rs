@@ -38,7 +38,8 @@ pub struct Config {
     /// How many members an update is sent to as soon as it is received.
     pub fanout: usize,
     /// Interval at which queued updates are retransmitted. Each retransmission goes to `fanout / 2`
-    /// members, rounded up.
+    /// members, rounded up. While more than one rumour per interval arrives, a member also delays
+    /// relaying them by up to this time, to fill its datagrams.
     pub gossip_interval: Duration,
     /// Retransmit multiplier: a member sends each update `transmissions * (digits + 1)` times,
     /// where `digits` is the number of decimal digits of the cluster size.

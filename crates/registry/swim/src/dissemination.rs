@@ -1,8 +1,9 @@
 //! Sends and receives datagrams, and gossips updates.
 
+use crate::config::Config;
 use crate::contract::Output;
 use crate::id::{MemberId, Name, ShortMemberId};
-use crate::queue::UpdateSubject;
+use crate::queue::{EncodedUpdate, UpdateSubject};
 use crate::record::MemberClaim;
 use crate::swim::{LifecycleStage, Swim, Timer};
 use crate::wire::{
@@ -44,8 +45,20 @@ impl Swim {
     pub(crate) fn send_claim(
         &mut self,
         to: Recipient,
-        (kind, number, target): (DatagramKind, u16, Option<PingReqTarget>),
+        purpose: (DatagramKind, u16, Option<PingReqTarget>),
         claim: Option<MemberClaim>,
+        out: &mut Vec<Output>,
+    ) {
+        let claim = claim.map(|claim| wire::encode(&GossipUpdate::Claim(claim)));
+        self.send_encoded(to, purpose, &claim.unwrap_or_default(), out);
+    }
+
+    /// Sends a datagram that begins with these encoded updates.
+    fn send_encoded(
+        &mut self,
+        to: Recipient,
+        (kind, number, target): (DatagramKind, u16, Option<PingReqTarget>),
+        updates: &[u8],
         out: &mut Vec<Output>,
     ) {
         let header = DatagramHeader {
@@ -59,9 +72,7 @@ impl Swim {
             relay: target,
         };
         let mut bytes = wire::encode(&header);
-        if let Some(claim) = claim {
-            bytes.extend(wire::encode(&GossipUpdate::Claim(claim)));
-        }
+        bytes.extend_from_slice(updates);
         let digits = (self.live_member_count() as u64).checked_ilog10().unwrap_or(0) + 1;
         self.queue.fill_datagram(
             &mut bytes,
@@ -138,16 +149,8 @@ impl Swim {
     /// Gossips an update: immediately to a few members, and then piggybacked on datagrams for a
     /// while.
     pub(crate) fn queue_update(&mut self, now: Time, update: &GossipUpdate) {
-        let (subject, version) = match update {
-            GossipUpdate::Claim(claim) => {
-                (UpdateSubject::Member(claim.record.id()), claim.record.version())
-            }
-            GossipUpdate::Rumour(rumour) => (
-                UpdateSubject::Rumour(rumour.origin, rumour.subject),
-                (rumour.generation, rumour.number),
-            ),
-        };
-        self.queue.put(subject, version, wire::encode(update));
+        let EncodedUpdate { subject, version, bytes } = encode_update(update);
+        self.queue.put(subject, version, bytes);
         self.timers.set_no_later_than(Timer::Flush, now + self.config.batch);
     }
 
@@ -170,19 +173,51 @@ impl Swim {
         }
     }
 
-    /// Sends the queued updates to `count` members. One target is always the member that is
-    /// `after + 1` places after this one on the ring, and the others are random. Every member is
-    /// that many places after some other member, so none is missed. Purely random targets would
-    /// miss one member in thousands.
+    /// Sends the queued updates to `count` members.
     fn send_updates(&mut self, count: usize, after: usize, out: &mut Vec<Output>) {
-        let next = self.members.successors(after + 1).last();
-        let mut receivers = self.members.random_live_peers(count - 1, next, &mut self.rng);
-        receivers.extend(next);
-        for id in receivers {
-            if let Some(to) = self.recipient(id).filter(|_| !self.queue.is_empty()) {
+        for to in self.gossip_targets(count, after) {
+            if !self.queue.is_empty() {
                 self.send_datagram(to, DatagramKind::Gossip, 0, None, out);
             }
         }
+    }
+
+    /// Sends each batch of held rumours whole to a few members, so that the successor gets all.
+    pub(crate) fn relay_held_rumours(&mut self, now: Time, out: &mut Vec<Output>) {
+        for _ in 0..BATCHES_MAX {
+            let batch = self.held.take_batch();
+            let bytes: Vec<u8> = batch.iter().flat_map(|it| &it.bytes).copied().collect();
+            for to in self.gossip_targets(self.config.fanout, 0) {
+                self.send_encoded(to, (DatagramKind::Gossip, 0, None), &bytes, out);
+            }
+            if self.queue.len() < BACKLOG_MAX {
+                let sent = self.config.fanout as u32;
+                batch.into_iter().for_each(|update| self.queue.put_sent(update, sent));
+                self.timers.set_no_later_than(Timer::Gossip, now + self.config.gossip_interval);
+            }
+            if !self.held.fills_datagram() {
+                break;
+            }
+        }
+        if !self.held.is_empty() {
+            self.schedule_relay(now);
+        }
+    }
+
+    fn schedule_relay(&mut self, now: Time) {
+        let Config { batch, gossip_interval, .. } = self.config;
+        let delay = if self.held.fills_datagram() { batch } else { gossip_interval };
+        self.timers.set_no_later_than(Timer::Relay, now + delay);
+    }
+
+    /// Picks `count` members. One is always the member that is `after + 1` places after this one on
+    /// the ring, and the others are random. Every member is that many places after some other
+    /// member, so none is missed. Purely random targets would miss one member in thousands.
+    fn gossip_targets(&mut self, count: usize, after: usize) -> Vec<Recipient> {
+        let next = self.members.successors(after + 1).last();
+        let mut receivers = self.members.random_live_peers(count - 1, next, &mut self.rng);
+        receivers.extend(next);
+        receivers.into_iter().filter_map(|id| self.recipient(id)).collect()
     }
 
     pub(crate) fn spread_rumour(&mut self, now: Time, subject: u64, bytes: Bytes) {
@@ -205,9 +240,34 @@ impl Swim {
             return;
         }
         out.push(Output::Heard(rumour.bytes.clone()));
-        self.queue_update(now, &GossipUpdate::Rumour(rumour));
+        let update = GossipUpdate::Rumour(rumour);
+        if self.held.count_arrival(now, self.config.gossip_interval) {
+            self.held.push(encode_update(&update));
+            self.schedule_relay(now);
+        } else {
+            self.queue_update(now, &update);
+        }
     }
 }
+
+fn encode_update(update: &GossipUpdate) -> EncodedUpdate {
+    let (subject, version) = match update {
+        GossipUpdate::Claim(claim) => {
+            (UpdateSubject::Member(claim.record.id()), claim.record.version())
+        }
+        GossipUpdate::Rumour(rumour) => (
+            UpdateSubject::Rumour(rumour.origin, rumour.subject),
+            (rumour.generation, rumour.number),
+        ),
+    };
+    EncodedUpdate { subject, version, bytes: wire::encode(update) }
+}
+
+/// How many batches of held rumours are sent at once. More could overflow the successor's socket.
+const BATCHES_MAX: usize = 4;
+/// If the queue is this long, relayed rumours are not retransmitted. Their turn would come only
+/// after anti-entropy has repaired any loss.
+const BACKLOG_MAX: usize = 64;
 
 /// The maximum number of unknown members whose rumours are accepted. The limit bounds memory if the
 /// origins of rumours are forged.

@@ -87,6 +87,7 @@ mod members;
 mod name_conflict;
 mod queue;
 mod record;
+mod relay;
 mod round_trip;
 mod rumours;
 mod stalls;

@@ -18,6 +18,14 @@ pub(crate) enum UpdateSubject {
     Rumour(MemberId, u64),
 }
 
+/// An update, ready to be appended to a datagram.
+#[derive(Clone, Debug)]
+pub(crate) struct EncodedUpdate {
+    pub(crate) subject: UpdateSubject,
+    pub(crate) version: RecordVersion,
+    pub(crate) bytes: Vec<u8>,
+}
+
 #[derive(Clone, Debug, Default)]
 pub(crate) struct GossipQueue {
     items: BTreeMap<UpdateSubject, QueuedUpdate>,
@@ -38,13 +46,19 @@ type SendOrder = (u32, Reverse<u64>);
 impl GossipQueue {
     /// Queues an update, unless a newer one on the same subject is queued.
     pub(crate) fn put(&mut self, subject: UpdateSubject, version: RecordVersion, bytes: Vec<u8>) {
+        self.put_sent(EncodedUpdate { subject, version, bytes }, 0);
+    }
+
+    /// Like `put`, for an update that has already been sent this often.
+    pub(crate) fn put_sent(&mut self, update: EncodedUpdate, sent: u32) {
+        let EncodedUpdate { subject, version, bytes } = update;
         if self.items.get(&subject).is_some_and(|update| update.version > version) {
             return;
         }
         self.count += 1;
         self.insert_item(
             subject,
-            QueuedUpdate { send_order: (0, Reverse(self.count)), version, bytes },
+            QueuedUpdate { send_order: (sent, Reverse(self.count)), version, bytes },
         );
         if self.items.len() > QUEUE_MAX
             && let Some((_, last)) = self.order.pop_last()
@@ -62,6 +76,10 @@ impl GossipQueue {
 
     pub(crate) fn has(&self, subject: UpdateSubject) -> bool {
         self.items.contains_key(&subject)
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.items.len()
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -102,7 +120,7 @@ impl GossipQueue {
 
 /// Maximum number of queued updates. It exceeds the number of members that a cluster should have.
 /// On overflow, the update that has been sent most often is dropped.
-const QUEUE_MAX: usize = 16_384;
+pub(crate) const QUEUE_MAX: usize = 16_384;
 /// How many updates that do not fit are passed over in search of a smaller one. Without a limit,
 /// each datagram would cost a scan of the whole queue, which is longest when the member is busiest.
 const SKIPPED_MAX: usize = 8;

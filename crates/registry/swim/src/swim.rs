@@ -17,6 +17,7 @@ use crate::members::{MemberEntry, MemberTable};
 use crate::name_conflict::NameConflict;
 use crate::queue::GossipQueue;
 use crate::record::{META_MAX, MemberDescriptor, MemberLiveness};
+use crate::relay::HeldRumours;
 use crate::round_trip::RttEstimator;
 use crate::rumours::ReceivedRumours;
 use crate::stalls::StallHistory;
@@ -62,6 +63,7 @@ pub struct Swim {
     pub(crate) last_call: u64,
     pub(crate) seeds: Seeds,
     pub(crate) rumours: ReceivedRumours,
+    pub(crate) held: HeldRumours,
     pub(crate) last_rumour: u32,
     /// The latest hash of the host's state.
     pub(crate) host_state_hash: Option<u64>,
@@ -97,6 +99,8 @@ pub(crate) enum Timer {
     PingSuspect(MemberId),
     /// New updates are sent.
     Flush,
+    /// Held rumours are relayed.
+    Relay,
     /// Queued updates are retransmitted.
     Gossip,
     /// A peer whose digest differed is checked again.
@@ -189,6 +193,7 @@ impl Swim {
             last_call: 0,
             seeds: Seeds::default(),
             rumours: ReceivedRumours::default(),
+            held: HeldRumours::default(),
             last_rumour: 0,
             host_state_hash: None,
             conflicts: BTreeMap::new(),
@@ -288,6 +293,7 @@ impl Swim {
             Timer::Suspicion(id) => self.declare_dead(now, id, out),
             Timer::PingSuspect(id) => self.ping_suspect_again(now, id, out),
             Timer::Flush => self.flush_new_updates(now, out),
+            Timer::Relay => self.relay_held_rumours(now, out),
             Timer::Gossip => self.retransmit_updates(now, out),
             Timer::Compare => self.recheck_digest(out),
             Timer::Seeds => self.contact_seeds(now, out),

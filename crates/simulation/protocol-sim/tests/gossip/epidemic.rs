@@ -44,3 +44,30 @@ fn broadcast_latency_matches_the_epidemic_model_within_a_factor_of_two() {
         assert!((0.5..2.0).contains(&ratio), "{ratio} times the law with {members} members");
     }
 }
+
+#[test]
+fn a_stream_of_broadcasts_reaches_every_member_in_full_datagrams() {
+    let (members, count) = (20, 400);
+    let mut cluster = converged_cluster(members);
+    let (began, before, pause) =
+        (cluster.now, cluster.traffic.datagrams, Duration::from_millis(10));
+    for number in 0..count {
+        // About the size of a registration. The first bytes tell when it was sent.
+        let bytes = Bytes::from(format!("{number:<200}"));
+        cluster.feed_input(number % members, Input::Spread { subject: number as u64, bytes });
+        cluster.run(pause);
+    }
+    cluster.run(Duration::from_secs(3));
+    let delays = cluster.notifications.iter().map(|said| {
+        let NotificationKind::BroadcastReceived(bytes) = &said.what else { panic!("{said:?}") };
+        let number: u32 = str::from_utf8(bytes).unwrap().trim().parse().unwrap();
+        said.at.since(began + pause * number)
+    });
+    let slowest = delays.max().unwrap();
+    assert_eq!(cluster.notifications.len(), count * (members - 1));
+    assert!(slowest < Duration::from_millis(500), "{slowest:?}");
+    // Relaying each broadcast on its own takes more than three datagrams per member.
+    let datagrams = (cluster.traffic.datagrams - before) as usize;
+    assert!(datagrams < 2 * count * members, "{datagrams}");
+    assert!(cluster.traffic.largest <= swim::DATAGRAM_MAX - swim::SEAL_MAX);
+}
