@@ -18,6 +18,8 @@ class Difference:
         return is_this and bool(re.search(self.request, request) and re.fullmatch(self.place, place))
 
 
+_SRV = "consul.service.consul. 0 1 1 {} host-1.node.dc1.consul."
+
 DIFFERENCES = [
     # The agent's information about itself.
     Difference("^GET /$", "status", "there is no web interface", (301, 200)),
@@ -28,6 +30,7 @@ DIFFERENCES = [
     Difference("^GET /v1/agent/self", r"body\.(Coord|DebugConfig|xDS)", "unused by clients"),
     Difference("^GET /v1/agent/members", r"body\[0\]\.Tags\..*", "tags of Consul's own servers"),
     Difference("^GET /v1/coordinate/(nodes|datacenters)", "body", "a single agent is at distance zero"),
+    Difference("^GET /v1/coordinate/node/", r"header\.x-consul-.*", "a client can wait for the first coordinate"),
     Difference("^GET /v1/agent/service/", r".*(ContentHash|contenthash)", "only compared with an earlier hash"),
     # Later versions of Consul behave like the agent.
     Difference("", r"header\.x-consul-(default-acl-policy|query-backend)", "later versions have it"),
@@ -62,6 +65,17 @@ DIFFERENCES = [
     Difference("^PUT /v1/txn", r"body\.(Index|LastContact|KnownLeader|ConsistencyLevel)", "no client reads it"),
     Difference("^PUT /v1/txn .*check-index", r"body\.Errors\[0\]\.What", "it contains an index"),
     Difference("^GET /v1/health/service/(web|other)$", r".*\.Service(Name|Tags)", "a check shows its current service"),
+    Difference("^GET .*routed", r"body\[0\](\.Checks\[0\])?\.(Name|Notes)", "the check of a note says so"),
+    # The service `consul`.
+    Difference("^GET /v1/(catalog|health)/", r".*Port", "clients look for the HTTP API", ("GOSSIP", "API")),
+    Difference("^GET /v1/(catalog|health)/", r".*Meta\.(raft_version|serf_protocol_.*)", "there is no Raft or Serf"),
+    Difference("^GET /v1/(catalog|health)/", r".*Meta\.version", "agents do not announce it", ("1.7.3", "nothing")),
+    Difference(
+        "^DNS consul.service.consul SRV",
+        r"answer\.SRV\[0\]",
+        "clients look for the HTTP API",
+        (_SRV.format("GOSSIP"), _SRV.format("API")),
+    ),
     # DNS.
     Difference("^DNS", r"additional\.TXT", "metadata is sent only on request"),
     Difference("^DNS web.service.consul TXT", r"(answer\.A|authority\.SOA)", "a service has no TXT records"),
