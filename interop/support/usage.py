@@ -1,6 +1,7 @@
 """Resource usage of processes: CPU, memory, and the network traffic of their hosts."""
 
 import dataclasses
+import os
 import pathlib
 import time
 from collections.abc import Sequence
@@ -23,6 +24,12 @@ def usage(pid: int) -> Usage:
     (line,) = (line for line in (process / "net/dev").read_text().splitlines() if line.strip().startswith("eth0:"))
     counters = [int(number) for number in line.partition(":")[2].split()]
     return Usage(spent / 1e9, counters[0] + counters[8], counters[1] + counters[9])
+
+
+def process_cpu_seconds(pid: int) -> float:
+    """The CPU time of a process. It is coarser than that of `usage`, but includes the threads that have exited."""
+    fields = pathlib.Path("/proc", str(pid), "stat").read_text().rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def resident(pid: int) -> int:
