@@ -12,7 +12,7 @@ impl EnsembleClient {
         let path = &self.0.policy_path;
         if self.0.host.acl().has_tokens_in_files() {
             // This keeps refusing a bootstrap while the agents with those files are down.
-            client.create_all(&self.0.layout.acl_files_marker_path()).await?;
+            create_with_parents(client, &self.0.layout.acl_files_marker_path()).await?;
         }
         loop {
             let (synced, found) = (client.sync(path), client.get(path));
@@ -27,7 +27,7 @@ impl EnsembleClient {
                 Some((_, stat)) => {
                     client.set(path, epoch.to_string(), Some(stat.version)).await.map(drop)
                 }
-                None => client.create_all(path).await.map(drop),
+                None => create_with_parents(client, path).await,
             };
             match written {
                 Ok(()) | Err(Error::BadVersion | Error::NoNode) => {}
@@ -84,6 +84,21 @@ impl EnsembleClient {
                 () = raised => {}
             }
         }
+    }
+}
+
+/// Creates a znode unless it exists. Unlike [`Client::create_all`], it needs no permission above
+/// the first parent that is missing.
+async fn create_with_parents(client: &Client, path: &str) -> Result<(), Error> {
+    if client.exists(path).await?.is_some() {
+        return Ok(());
+    }
+    if let Some((parent, _)) = path.rsplit_once('/').filter(|(parent, _)| !parent.is_empty()) {
+        Box::pin(create_with_parents(client, parent)).await?;
+    }
+    match client.create(path, "").await {
+        Ok(_) | Err(Error::NodeExists) => Ok(()),
+        Err(error) => Err(error),
     }
 }
 

@@ -199,3 +199,15 @@ fn a_development_agent_can_be_bootstrapped() {
         assert!(watcher.join().unwrap().contains(r#""web""#));
     });
 }
+
+#[test]
+fn agents_need_no_permission_above_their_path() {
+    let ensemble = Server::start().unwrap();
+    member("a", ensemble.address(), "").put("kv/a", "");
+    let lock = command(&["shell", "-server", ensemble.address(), "setAcl", "/", "world:anyone:r"])
+        .output();
+    assert!(lock.unwrap().status.success());
+    let agent = member("a", ensemble.address(), ACL);
+    agent.put("acl/policy?token=root", READ_WEB);
+    agent.put("kv/a?token=root", "");
+}
