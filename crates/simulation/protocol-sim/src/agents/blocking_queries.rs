@@ -75,6 +75,10 @@ fn query(
     target: &str,
     out: &mut Vec<Output>,
 ) -> Result<WaitingQuery, String> {
+    // The agent caches a body for as long as its index stays, which would hide the very changes
+    // that this check looks for. An unknown parameter is part of the cache's key.
+    let joint = if target.contains('?') { '&' } else { '?' };
+    let target = &format!("{target}{joint}uncached={}", agent.core.registry().index());
     let mut get = |target: &str| {
         let request = ApiRequest::new("GET", target, b"").expect("the target is valid");
         agent.core.handle_api_request(now, &request, &mut Vec::new(), out)
@@ -89,19 +93,31 @@ fn query(
         [None, None] => return Err(format!("has no index: {response:?}")),
     };
     let index = u64::from_str_radix(text, radix).map_err(|error| error.to_string())?;
-    let joint = if target.contains('?') { '&' } else { '?' };
-    let ResponseOrWait::Wait { topics, .. } = get(&format!("{target}{joint}{parameter}={text}"))
-    else {
+    let ResponseOrWait::Wait { topics, .. } = get(&format!("{target}&{parameter}={text}")) else {
         return Err("does not block on its own index".to_owned());
     };
     let topics = topics.into_iter().map(WatchTopic::lowercased).collect();
     Ok(WaitingQuery { response, index, topics })
 }
 
-/// Makes one random change through a random agent. The external nodes `Edge` and `edge` are the
-/// subjects, so that the other invariants can still predict the agents' own hosts.
-pub(super) fn change_something(cluster: &mut AgentCluster, rng: &mut Rng) {
+/// Makes a few changes through a random agent, and checks its queries around each of them.
+/// Otherwise an unrelated change in the same second would raise an index that this one fails to.
+pub(super) fn change_and_check(
+    cluster: &mut AgentCluster,
+    rng: &mut Rng,
+) -> Result<u64, Violation> {
     let at = rng.below(cluster.hosts.len() as u64) as usize;
+    let mut count = check(cluster, at)?;
+    for _ in 0..2 {
+        change_something(cluster, at, rng);
+        count += check(cluster, at)?;
+    }
+    Ok(count)
+}
+
+/// Makes one random change. The external nodes `Edge` and `edge` are the subjects, so that the
+/// other invariants can still predict the agents' own hosts.
+fn change_something(cluster: &mut AgentCluster, at: usize, rng: &mut Rng) {
     let (node, name) = (*rng.pick(&["edge", "Edge"]), *rng.pick(&["cart", "Cart", "till"]));
     let (id, number) = (*rng.pick(&["one", "two"]), rng.below(2));
     let status = *rng.pick(&["passing", "warning", "critical"]);

@@ -217,7 +217,7 @@ impl AgentSimulation {
         }
         if self.has_load {
             workload.change_external_service(cluster, rng);
-            blocking_queries::change_something(cluster, rng);
+            self.coverage.woken += blocking_queries::change_and_check(cluster, rng)?;
             model.create_random_session(cluster, rng);
         }
         for host in 0..cluster.hosts.len() {
