@@ -87,15 +87,7 @@ impl AgentCore {
     /// The members of this agent's pool as clients see them, and the round-trip time to each.
     #[must_use]
     pub fn members(&self) -> (Vec<GossipMember>, BTreeMap<String, Duration>) {
-        let distance = |view: MemberView| {
-            let is_me = view.record.name == self.swim.me().name;
-            let distance = if is_me { Some(Duration::ZERO) } else { view.round_trip };
-            Some((view.record.name.to_string(), distance?))
-        };
-        (
-            self.swim.members().map(|view| to_gossip_member(&view)).collect(),
-            self.swim.members().filter_map(distance).collect(),
-        )
+        (self.swim.members().map(|view| to_gossip_member(&view)).collect(), self.round_trips())
     }
 
     /// Tells the agent the [`members`](AgentCore::members) of the WAN pool, and the names of the
