@@ -118,7 +118,7 @@ impl AgentCore {
             settings;
         let SavedAgentState { state, has_catalog, checks, local: unreplicated_state } = saved;
         let is_recent = state.as_ref().is_some_and(|it| it.age(wall) < registry.dead_max);
-        let has_catalog = (has_catalog && is_recent) || expected_peers.unresolved == 0;
+        let has_catalog = (has_catalog && is_recent) || expected_peers.is_empty();
         let (name, now) = (registry.name.clone(), Time::ZERO);
         let me = swim::MemberDescriptor {
             name: name.as_str().into(),

@@ -25,6 +25,12 @@ pub struct ExpectedPeers {
     pub founders: Option<usize>,
 }
 
+impl ExpectedPeers {
+    pub(crate) fn is_empty(self) -> bool {
+        self.unresolved == 0 && self.founders.is_none_or(|count| count <= 1)
+    }
+}
+
 /// How far an agent is in getting the catalog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StartupStage {
@@ -70,6 +76,8 @@ impl AgentCore {
             format!("no agent responds at {}", silent.join(", "))
         } else if self.expected_peers.unresolved > 0 {
             "a join address does not resolve".to_owned()
+        } else if self.swim.live_member_count() < self.expected_peers.founders.unwrap_or(0) {
+            "fewer agents have joined than bootstrap_expect says".to_owned()
         } else {
             "no agent that it has reached has sent it".to_owned()
         };
@@ -129,6 +137,10 @@ impl AgentCore {
             Some(founders) => self.swim.live_member_count() >= founders,
             None => 2 * reached > listed,
         };
+        // Without join addresses, only `bootstrap_expect` says that there are other agents.
+        if listed == 1 {
+            return is_enough;
+        }
         reached == listed || (is_enough && now.since(Time::ZERO) >= SLOW_SEED_WAIT)
     }
 }

@@ -6,7 +6,7 @@
 //! Invariant: nothing is written until Consul has returned all records, with their secrets.
 
 use consul::acl::{IMPORT_PARAMETER, RESERVED_ID_PREFIX};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use web::http::Method;
 use web::percent_encode;
@@ -97,7 +97,11 @@ fn read_consul(consul: SendRequest<'_>) -> Result<[Vec<Value>; 3], String> {
         for stub in items(&get_json(consul, &format!("/v1/acl/{list}"))?) {
             let id = text(&stub[id]);
             if id.is_empty() {
-                return Err("a legacy token has no accessor yet: let Consul upgrade it".to_owned());
+                // Only a legacy token can lack an accessor. The agent refuses it with the reason.
+                records.push(
+                    json!({ "AccessorID": "", "Description": stub["Description"], "Legacy": true }),
+                );
+                continue;
             }
             if word == "policy" && id.starts_with(RESERVED_ID_PREFIX) {
                 continue;

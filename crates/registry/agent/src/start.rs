@@ -84,10 +84,11 @@ pub(crate) fn build_core(
     let id = options.config.node_id.clone().unwrap_or_else(|| node_id(&options.name));
     let (tags, datacenter) = (options.tags.clone(), options.datacenter.clone());
     let founders = options.config.bootstrap_expect.filter(|count| *count > 0);
-    let expected_peers = ExpectedPeers {
+    let founders = founders.or(options.config.bootstrap.then_some(1)).map(|count| count as usize);
+    let expected_peers = match options.pool {
+        GossipPool::Lan => ExpectedPeers { unresolved: options.join.len(), founders },
         // No client queries the registry of the WAN pool.
-        unresolved: if options.pool == GossipPool::Lan { options.join.len() } else { 0 },
-        founders: founders.or(options.config.bootstrap.then_some(1)).map(|count| count as usize),
+        GossipPool::Wan => ExpectedPeers::default(),
     };
     let settings =
         StartupSettings { swim, registry, address, tags, datacenter, id, expected_peers };

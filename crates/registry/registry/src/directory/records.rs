@@ -195,7 +195,7 @@ impl ServiceDirectory {
         if let Some(best) = self.competing_claims.remove(&key, owner, is_alive) {
             self.install_record(now, key, best);
         } else if self.claim(&key).is_some_and(|claim| &*claim.owner == owner) {
-            if is_deleted {
+            if is_deleted || !self.health.has_guard {
                 self.remove_record(now, &key);
             } else {
                 self.vanished

@@ -380,3 +380,16 @@ fn instances_that_their_agents_forget_are_lost_and_later_removed() {
     network.run(20 * MINUTE);
     assert_eq!(network.offered(0, "web"), ["web-0"]);
 }
+
+#[test]
+fn without_the_guard_forgotten_instances_are_removed_at_once() {
+    let mut network = web(3);
+    let health =
+        crate::AvailabilityPolicy { has_guard: false, ..crate::AvailabilityPolicy::default() };
+    let now = network.now;
+    network.agent(0).set_availability_policy(now, health, &mut Vec::new());
+    network.start(1);
+    network.run(10 * SECOND);
+    assert_eq!(network.offered(0, "web"), ["web-0", "web-2"]);
+    assert_eq!(network.offered(2, "web").len(), 3);
+}

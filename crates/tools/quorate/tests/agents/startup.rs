@@ -65,3 +65,11 @@ fn bootstrap_expect_lets_one_agent_begin_alone() {
     let agent = Agent::started("a", &format!("bootstrap_expect = 1\n{WEB}{}", absent.join()));
     agent.shows("health/service/web", "200 OK", true);
 }
+
+#[test]
+fn an_agent_without_join_addresses_waits_for_the_agents_that_it_expects() {
+    let first = Agent::started("first", "bootstrap_expect = 2\n");
+    assert_refuses(&first);
+    let _second = Agent::started("second", &format!("{WEB}{}", first.join()));
+    first.shows("health/service/web", "\"second\"", true);
+}
