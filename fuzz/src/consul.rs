@@ -42,17 +42,12 @@ pub(crate) fn request(data: &[u8]) {
     ];
     registry.register(now, &records, &mut out).expect("they are within the limits");
     let agent_info = AgentInfo {
-        wan_members: Vec::new(),
-        other_datacenters: Vec::new(),
-        distances: Default::default(),
         datacenter: "east".into(),
         name: "a1".into(),
-        id: String::new(),
         address: "10.0.0.1".into(),
         port: 8301,
         version: "0.1.0".into(),
-        acl: std::sync::Arc::default(),
-        members: Vec::new(),
+        ..AgentInfo::default()
     };
     out.clear();
     let mut ask = || {

@@ -275,11 +275,12 @@ mod tests {
 
     #[test]
     fn a_field_from_the_future_is_skipped() {
-        let mut bytes = minicbor::to_vec(Check::default()).expect("memory never fails");
-        assert_eq!(bytes[0], 0x89, "an array of nine");
+        let check = Check { definition: Some("{}".to_owned()), ..Check::default() };
+        let mut bytes = minicbor::to_vec(&check).expect("memory never fails");
+        assert_eq!(bytes[0], 0x8a, "an array of ten");
         bytes[0] += 1;
         bytes.push(0x07);
-        assert_eq!(minicbor::decode::<Check>(&bytes).expect("one more"), Check::default());
+        assert_eq!(minicbor::decode::<Check>(&bytes).expect("one more"), check);
     }
 
     #[test]

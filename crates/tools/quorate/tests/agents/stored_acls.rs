@@ -203,7 +203,10 @@ fn a_development_agent_can_be_bootstrapped() {
 #[test]
 fn agents_need_no_permission_above_their_path() {
     let ensemble = Server::start().unwrap();
-    member("a", ensemble.address(), "").put("kv/a", "");
+    let mut earlier = member("a", ensemble.address(), "");
+    earlier.put("kv/a", "");
+    // A killed agent would keep the task of protecting the znodes until its session expires.
+    earlier.stop(Signal::TERM);
     let lock = command(&["shell", "-server", ensemble.address(), "setAcl", "/", "world:anyone:r"])
         .output();
     assert!(lock.unwrap().status.success());
