@@ -27,8 +27,8 @@ SETTINGS = {"primary_datacenter": "dc1", "encrypt": GOSSIP_KEY}
 ACL = {"enabled": True, "default_policy": "deny", "token_ttl": "1s", "policy_ttl": "1s", "role_ttl": "1s"}
 
 
-def run(site: Site, environment: Mapping[str, str], *words: str | pathlib.Path) -> str:
-    """Runs a tool that must succeed. Returns its output."""
+def run(site: Site, environment: Mapping[str, str], *words: str | pathlib.Path, status: int = 0) -> str:
+    """Runs a tool that must exit with this status. Returns its output."""
     basics = {"PATH": os.environ["PATH"], "HOME": str(site.fleet.work), "CHECKPOINT_DISABLE": "1", "LC_ALL": "C.UTF-8"}
     done = subprocess.run(
         words,
@@ -40,7 +40,7 @@ def run(site: Site, environment: Mapping[str, str], *words: str | pathlib.Path) 
         check=False,
         timeout=300,
     )
-    if done.returncode:
+    if done.returncode != status:
         raise OSError(f"{words} ended with {done.returncode}: {done.stdout[-3000:]}{done.stderr[-3000:]}")
     return done.stdout
 
@@ -196,7 +196,8 @@ def import_from_consul(site: Site) -> None:
     site.start(new)
     old.headers = new.headers = {"X-Consul-Token": management}
     check.soon("the ACL APIs are ready", [200] * 2, lambda: [it.ask("GET", "/v1/acl/roles")[0] for it in (old, new)])
-    old.put("/v1/acl/policy", {"Name": "shop", "Rules": RULES, "Datacenters": ["dc1"]})
+    rules = f'{RULES}\nkeyring = ""\noperator = ""'
+    policy = old.put("/v1/acl/policy", {"Name": "shop", "Rules": rules, "Datacenters": ["dc1"]})
     old.put("/v1/acl/role", {"Name": "shops", "Policies": [{"Name": "shop"}]})
     old.put("/v1/acl/token/00000000-0000-0000-0000-000000000002", {"ServiceIdentities": [{"ServiceName": "web"}]})
     tokens = [old.put("/v1/acl/token", {"Roles": [{"Name": "shops"}], "ExpirationTTL": "1h"}) for _ in range(2)]
@@ -215,6 +216,11 @@ def import_from_consul(site: Site) -> None:
     run(site, {}, site.program, *words)
     expect_write(site, "a second import revokes what Consul has revoked", 403, new, revoked)
     expect_write(site, "the other token stays", 200, new, kept)
+    old.put(f"/v1/acl/policy/{select(policy, 'ID')[0]}", {"Name": "shop", "Rules": 'keys_prefix "" { policy = "read" }'})
+    old.put("/v1/acl/create", {"Name": "old", "Type": "client", "Rules": 'key "" { policy = "read" }'})
+    left_out = run(site, {}, site.program, *words, status=1).count("left out: ")
+    check.same("the policy, its role and token, and a legacy token are left out", 4, left_out)
+    expect_write(site, "a refused change does not leave the earlier permissions", 403, new, kept)
 
 
 ALL = [terraform, ansible, vault, consul_command, import_from_consul]

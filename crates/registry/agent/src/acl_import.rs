@@ -1,7 +1,8 @@
 //! Copies the tokens, policies and roles of a Consul datacenter, with their ids and secrets.
 //!
 //! It can run again at any time. It then also deletes what it has imported earlier and Consul no
-//! longer has, so that a token that was revoked in Consul does not stay valid here.
+//! longer has, or has changed in a way that the agent refuses. So a permission that was revoked in
+//! Consul does not stay valid here.
 //!
 //! Invariant: nothing is written until Consul has returned all records, with their secrets.
 
@@ -43,22 +44,32 @@ pub fn import_acls(
     let source = format!("{IMPORT_PARAMETER}={}", percent_encode(text(&datacenters[0])));
     let records = read_consul(consul).map_err(|error| format!("Consul: {error}"))?;
     let mut report = AclImportReport::default();
+    let mut earlier_ids = BTreeSet::new();
     // A name may have passed to a new record, so the old ones go first.
     for ((list, word, id), records) in KINDS.into_iter().zip(&records).rev() {
         let current: BTreeSet<&str> = records.iter().map(|record| text(&record[id])).collect();
         let earlier = get_json(agent, &format!("/v1/acl/{list}?{source}"));
         let earlier = earlier.map_err(|error| format!("the agent: {error}"))?;
+        earlier_ids.extend(items(&earlier).map(|record| text(&record[id]).to_owned()));
         for record in items(&earlier).filter(|record| !current.contains(text(&record[id]))) {
-            let path = format!("/v1/acl/{word}/{}", percent_encode(text(&record[id])));
+            let path = record_path(word, text(&record[id]));
             let is_done = report.write(agent, Method::DELETE, &path, record)?;
             report.deleted += usize::from(is_done);
         }
     }
-    for (at, ((_, word, _), records)) in KINDS.into_iter().zip(&records).enumerate() {
+    for (at, ((_, word, id), records)) in KINDS.into_iter().zip(&records).enumerate() {
         let path = format!("/v1/acl/{word}?{source}");
         for record in records {
             let is_done = report.write(agent, Method::PUT, &path, record)?;
             report.imported[at] += usize::from(is_done);
+            if !is_done && earlier_ids.contains(text(&record[id])) {
+                report.write(
+                    agent,
+                    Method::DELETE,
+                    &record_path(word, text(&record[id])),
+                    record,
+                )?;
+            }
         }
     }
     Ok(report)
@@ -78,10 +89,11 @@ impl AclImportReport {
             (200, _) => Ok(true),
             (400 | 413, why) => {
                 let label = match record["AccessorID"].as_str() {
+                    Some("") => format!("token {:?}", text(&record["Description"])),
                     Some(accessor) => {
                         format!("token {accessor} ({:?})", text(&record["Description"]))
                     }
-                    None => format!("{:?}", text(&record["Name"])),
+                    None => format!("{:?} ({})", text(&record["Name"]), text(&record["ID"])),
                 };
                 self.problems.push(format!("{label}: {why}"));
                 Ok(false)
@@ -107,16 +119,13 @@ fn read_consul(consul: SendRequest<'_>) -> Result<[Vec<Value>; 3], String> {
                 continue;
             }
             // The lists omit the rules, and in older versions the secrets.
-            let record =
-                match consul(Method::GET, &format!("/v1/acl/{word}/{}", percent_encode(id)), "")? {
-                    (200, body) => {
-                        serde_json::from_str::<Value>(&body).map_err(|it| it.to_string())?
-                    }
-                    // It has expired or been deleted since the list. If the import's own token has,
-                    // the next list fails.
-                    (403 | 404, why) if why.contains("ACL not found") => continue,
-                    (_, why) => return Err(why),
-                };
+            let record = match consul(Method::GET, &record_path(word, id), "")? {
+                (200, body) => serde_json::from_str::<Value>(&body).map_err(|it| it.to_string())?,
+                // It has expired or been deleted since the list. If the import's own token has,
+                // the next list fails.
+                (403 | 404, why) if why.contains("ACL not found") => continue,
+                (_, why) => return Err(why),
+            };
             if record["SecretID"] == "<hidden>" {
                 return Err("the token cannot read secrets: it needs acl = \"write\"".to_owned());
             }
@@ -125,6 +134,10 @@ fn read_consul(consul: SendRequest<'_>) -> Result<[Vec<Value>; 3], String> {
     }
     get_json(consul, "/v1/acl/roles")?;
     Ok(all)
+}
+
+fn record_path(word: &str, id: &str) -> String {
+    format!("/v1/acl/{word}/{}", percent_encode(id))
 }
 
 fn get_json(send: SendRequest<'_>, path: &str) -> Result<Value, String> {

@@ -109,6 +109,8 @@ impl Policy {
             "list" if resource == Some(ResourceKind::Key) => AccessLevel::List,
             "write" => AccessLevel::Write,
             "deny" => AccessLevel::Deny,
+            // Consul reads `operator = ""` as no rule.
+            "" if name.is_none() && resource >= Some(ResourceKind::Keyring) => return Ok(()),
             _ => return Err(format!("{access:?} is not one of read, write and deny")),
         };
         let Some(resource) = resource else {

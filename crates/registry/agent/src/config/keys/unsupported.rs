@@ -130,7 +130,7 @@ pub(super) const KEYS: &[KeySpec] = &[
     ignored_key("session_ttl_min", "the limits of a session's TTL are fixed"),
     ignored_key("limits http_config.max_header_bytes http_config.read_timeout \
         http_config.read_header_timeout http_config.write_timeout http_config.idle_timeout",
-        "the agent's limits on connections and requests are fixed"),
+        "the agent's limits on connections, requests and values (512 KiB) are fixed"),
     ignored_key("cache discovery_max_stale dns_config.max_stale dns_config.cache_max_age", NO_CACHE),
     ignored_key("dns_config.allow_stale", NO_CACHE).with_quiet_values("true"),
     ignored_key("use_streaming_backend http_config.use_cache dns_config.use_cache",
