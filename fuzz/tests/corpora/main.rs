@@ -39,7 +39,7 @@ corpora! {
     queue_items transaction_names transaction_records paxos_synod paxos_member ring_member
     ring_replica member_introduction
     bridged_node consul_filter consul_request dns_query gossip_member registry_agent registry_state
-    consul_config sealed_datagrams lab_link console_input http_requests
+    consul_acl_write consul_config sealed_datagrams lab_link console_input http_requests
 }
 
 /// The percentage of a target's mutations that its default test runs.

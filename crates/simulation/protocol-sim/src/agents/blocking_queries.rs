@@ -43,6 +43,10 @@ impl BlockingQueries {
 /// Checks the queries at one agent. Returns how many of their responses have changed.
 pub(super) fn check(cluster: &mut AgentCluster, at: usize) -> Result<u64, Violation> {
     let checked = with_agent(cluster, at, |agent, now, out| {
+        // Without the catalog the agent refuses these queries, so none of them can block.
+        if !agent.core.registry().has_catalog() {
+            return Ok(0);
+        }
         let BlockingQueries { waiting, changed } = std::mem::take(&mut agent.queries);
         let (mut earlier, mut count) = (waiting.into_iter(), 0);
         for target in TARGETS {
