@@ -139,3 +139,25 @@ impl AclFetch {
 /// An agent that has missed more writes reads all records. Every agent reads the head after every
 /// write, so it must stay small.
 const RECENT_WRITES_MAX: usize = 64;
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn after_write(head: &AclHead, name: &str) -> AclHead {
+        let revision = head.revision + 1;
+        AclHead::decode(&head.encode_next(revision, vec![name.to_owned()]), revision).unwrap()
+    }
+
+    #[test]
+    fn a_pass_goes_on_while_the_records_that_it_reads_change() {
+        let first = after_write(&AclHead::default(), "token");
+        let second = after_write(&after_write(&first, "policy"), "token");
+        let mut fetch = AclFetch::new(Some(0));
+        assert!(matches!(fetch.next_step(&first), AclFetchStep::Read(it) if it.len() == 1));
+        // The token that it has read may be the new one, which needs the new policy.
+        assert!(matches!(fetch.next_step(&second), AclFetchStep::Read(it) if it.len() == 2));
+        let step = fetch.next_step(&after_write(&second, "other"));
+        assert!(matches!(step, AclFetchStep::Done(it) if it.revision == second.revision));
+    }
+}
