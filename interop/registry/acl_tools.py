@@ -216,7 +216,9 @@ def import_from_consul(site: Site) -> None:
     run(site, {}, site.program, *words)
     expect_write(site, "a second import revokes what Consul has revoked", 403, new, revoked)
     expect_write(site, "the other token stays", 200, new, kept)
-    old.put(f"/v1/acl/policy/{select(policy, 'ID')[0]}", {"Name": "shop", "Rules": 'keys_prefix "" { policy = "read" }'})
+    old.put(
+        f"/v1/acl/policy/{select(policy, 'ID')[0]}", {"Name": "shop", "Rules": 'keys_prefix "" { policy = "read" }'}
+    )
     old.put("/v1/acl/create", {"Name": "old", "Type": "client", "Rules": 'key "" { policy = "read" }'})
     left_out = run(site, {}, site.program, *words, status=1).count("left out: ")
     check.same("the policy, its role and token, and a legacy token are left out", 4, left_out)

@@ -101,7 +101,7 @@ impl StoredTokenRun {
                 ApiRequest::new("PUT", "/v1/agent/service/register?token=root", body.as_bytes());
             send_parsed_request(&mut self.cluster, 0, &request.expect("the target is valid"));
         }
-        self.settle("catalog.founding")?;
+        self.converge("catalog.founding")?;
         for _ in 0..400 {
             if self.rng.one_in(10) {
                 self.inject_random_fault()?;
@@ -111,11 +111,11 @@ impl StoredTokenRun {
             self.step()?;
         }
         self.cluster.net = PacketNet::default();
-        self.settle("token.convergence")
+        self.converge("token.convergence")
     }
 
     /// Runs until all agents have the catalog and the current ACLs.
-    fn settle(&mut self, rule: &'static str) -> InvariantResult {
+    fn converge(&mut self, rule: &'static str) -> InvariantResult {
         for _ in 0..900 {
             self.step()?;
             let is_ready = |at: usize| {
