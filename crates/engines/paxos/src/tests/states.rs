@@ -82,6 +82,23 @@ fn scenarios_27_68_a_crash_during_a_transfer_leaves_the_old_log_or_the_snapshot(
     }
 }
 
+#[test]
+fn a_checkpoint_after_a_snapshot_never_moves_the_base_before_that_snapshot() {
+    let mut cluster = behind();
+    cluster.start(3);
+    cluster.advance_time(ms(1_000));
+    let base_index = |cluster: &Cluster| cluster.disks[&3].log_bases()[0].index;
+    let installed = base_index(&cluster);
+    for n in 0..40 {
+        cluster.propose(1, &[&n.to_string()]);
+        cluster.checkpoint(3);
+        assert!(base_index(&cluster) >= installed, "after {n} items");
+    }
+    assert!(base_index(&cluster) > installed, "a checkpoint has moved the base");
+    cluster.restart(3);
+    assert_eq!(cluster.applied_items(3).len(), 50);
+}
+
 fn state(ballot: crate::Ballot, slot: u64) -> Message {
     let (accept, configuration) = (0, members(&[1, 2, 3], &[]));
     let at = Zxid(slot.cast_signed() - 1);
