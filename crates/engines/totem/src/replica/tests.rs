@@ -10,7 +10,10 @@ mod settings;
 mod steps;
 mod udp;
 
+use base::NodeId;
+use broadcast::ItemBatch;
 use harness::{Cluster, ClusterHarness, Setup, ms};
+use sim_kit::cluster::text_item;
 
 #[test]
 fn an_item_of_any_member_is_applied_by_all() {
@@ -60,6 +63,26 @@ fn an_item_that_only_others_had_when_the_ring_broke_counts_once() {
     assert_eq!(cluster.applied_items(2), ["0", "a", "b", "c"]);
     for context in contexts {
         assert_eq!(cluster.proposal_outcome(2, context), Some(None), "its client gets the answer");
+    }
+}
+
+/// The sender's service proposes such an item again, so the item would be applied twice.
+#[test]
+fn a_proposal_of_an_earlier_epoch_is_not_appended() {
+    let mut cluster = steps::with_items(3, &["a"]);
+    let earlier = cluster.status(1).epoch;
+    cluster.crash(3);
+    steps::decide(&mut cluster, 1, "b");
+    let replica = &mut cluster.members.get_mut(&1).expect("it runs").engine;
+    let current = replica.status().epoch;
+    assert!(current > earlier);
+    let mut bytes = Vec::new();
+    ItemBatch::put([text_item("c")].iter(), &mut bytes);
+    let items = ItemBatch::read(bytes.into()).expect("it was written just now");
+    for (epoch, added) in [(earlier, 0), (current, 1)] {
+        let before = replica.log.last_index();
+        replica.append_delivered_proposal(NodeId(2), epoch, items.clone(), &mut Vec::new());
+        assert_eq!(replica.log.last_index(), before + added, "epoch {epoch}");
     }
 }
 
