@@ -111,17 +111,27 @@ impl Ensemble {
         })
     }
 
+    /// Like [`Ensemble::znode_paths`], but tries again if the member does not answer. On a busy
+    /// machine, an election can close the connections of a member that has just served.
+    ///
+    /// # Errors
+    /// If the member does not answer in time.
+    pub fn wait_for_znode_paths(&self, n: usize) -> Result<Vec<String>> {
+        let mut paths = Vec::new();
+        wait_until(&format!("member {} answers", n + 1), || {
+            paths = self.znode_paths(n)?;
+            Ok(true)
+        })?;
+        Ok(paths)
+    }
+
     /// Checks that every running member has exactly these nodes.
     ///
     /// # Errors
     /// If a member has different nodes.
     pub fn check_all_have_znodes(&self, expected: &[&str]) -> Result<()> {
         for n in self.running_members() {
-            let mut paths = Vec::new();
-            wait_until("a member answers", || {
-                paths = self.znode_paths(n)?;
-                Ok(true)
-            })?;
+            let paths = self.wait_for_znode_paths(n)?;
             ensure!(paths == expected, "member {} has {paths:?}", n + 1);
         }
         Ok(())

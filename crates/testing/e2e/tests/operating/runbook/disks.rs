@@ -353,7 +353,7 @@ fn a_member_keeps_the_writes_that_a_state_transfer_replaces(kind: &ServerKind) -
     (0..WRITES_BEYOND_THE_LOG).try_for_each(|n| write(&ensemble, 1, &format!("/b/{n}")))?;
     ensemble.start_all()?;
     ensemble.wait_for_log(0, "a copy is kept until the next transfer")?;
-    ensure!(!ensemble.znode_paths(0)?.iter().any(|path| path == "/forgotten"));
+    ensure!(!ensemble.wait_for_znode_paths(0)?.iter().any(|path| path == "/forgotten"));
     let copy = ensemble.data_directory(0).join("quorate.replaced");
     let backup = quorate_command("backup")?.arg("--from-data").arg(&copy).arg("-").output()?;
     let has_write = String::from_utf8_lossy(&backup.stdout).contains("/forgotten");

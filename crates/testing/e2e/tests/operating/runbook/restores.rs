@@ -239,7 +239,7 @@ fn outcomes_of_transactions_are_never_set_back() -> Result<()> {
     let (before, file) = (domain()?, back_up(&ensemble, "backup")?);
     write(&ensemble, 0, "/quorate/tx/log/77")?;
     expect(&["restore", &file, "--server", &hosts, "--path", "/", "--yes"], 0, "is skipped")?;
-    ensure!(ensemble.znode_paths(0)?.contains(&"/quorate/tx/log/77".to_owned()));
+    ensure!(ensemble.wait_for_znode_paths(0)?.contains(&"/quorate/tx/log/77".to_owned()));
     assert_eq!(domain()?, before);
     kill_all(&mut ensemble)?;
     restore_all(&mut ensemble, &file, &["--no-wait"])?;

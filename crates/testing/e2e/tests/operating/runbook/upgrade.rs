@@ -111,8 +111,8 @@ fn transfer_both_ways(kind: &ServerKind) -> Result<()> {
         stop.store(true, Ordering::SeqCst);
         joined
     })?;
-    ensemble
-        .check_all_have_znodes(&Vec::from_iter(ensemble.znode_paths(0)?.iter().map(String::as_str)))
+    let paths = ensemble.wait_for_znode_paths(0)?;
+    ensemble.check_all_have_znodes(&Vec::from_iter(paths.iter().map(String::as_str)))
 }
 
 fn previous_binary(release: &str) -> Result<PathBuf> {
@@ -150,7 +150,7 @@ fn upgrade(kind: &ServerKind, release: &str, order: [usize; 3]) -> Result<()> {
     })?;
     (0..3).try_for_each(|n| ensemble.kill(n))?;
     ensemble.start_all()?;
-    let (acknowledged, paths) = (acknowledged.into_inner()?, ensemble.znode_paths(0)?);
+    let (acknowledged, paths) = (acknowledged.into_inner()?, ensemble.wait_for_znode_paths(0)?);
     let lost: Vec<_> =
         acknowledged.iter().filter(|path| paths.binary_search(path).is_err()).collect();
     ensure!(lost.is_empty(), "{lost:?} of {} are lost", acknowledged.len());

@@ -53,11 +53,7 @@ impl CheckedWriter {
     pub(super) fn check(&self, ensemble: &Ensemble) -> Result<()> {
         let acknowledged = self.acknowledged();
         for n in ensemble.running_members() {
-            let mut paths = BTreeSet::new();
-            wait_until("a member answers", || {
-                paths.extend(ensemble.znode_paths(n)?);
-                Ok(true)
-            })?;
+            let paths = BTreeSet::from_iter(ensemble.wait_for_znode_paths(n)?);
             let lost: Vec<_> = acknowledged.iter().filter(|path| !paths.contains(*path)).collect();
             ensure!(lost.is_empty(), "member {} lacks {lost:?}", n + 1);
         }
