@@ -134,7 +134,7 @@ impl DatabaseServer {
             DatabaseKind::MariaDb | DatabaseKind::MySql => {
                 let mut command = command_as_server_user(&mysqld_path(self.kind)?);
                 command.arg("--no-defaults").args(MARIADB_SETTINGS).args(mysql_user_argument());
-                command.arg(format!("--datadir={}", data.display()));
+                command.args(mysql_directory_arguments(self.directory.path()));
                 command.arg(format!("--socket={}", socket.display()));
                 command
             }
@@ -285,14 +285,22 @@ fn template_data_dir(kind: DatabaseKind) -> Result<PathBuf> {
     let version = version.with_context(|| format!("{kind:?} is not installed"))?;
     let version = String::from_utf8(version.stdout)?;
     let version: String = version.chars().filter(char::is_ascii_alphanumeric).take(60).collect();
-    let parent = std::env::temp_dir();
-    let place = parent.join(format!("quorate-{version}-{}", geteuid().as_raw()));
+    let place = std::env::temp_dir().join(format!("quorate-{version}-{}", geteuid().as_raw()));
     if place.exists() {
         return Ok(place);
     }
-    let made = tempfile::Builder::new().prefix("quorate-new-").tempdir_in(&parent)?;
-    fs::set_permissions(made.path(), fs::Permissions::from_mode(0o755))?;
-    let data = made.path().join("data");
+    let made = new_temp_dir()?;
+    let data = initialize_data_dir(kind, made.path())?;
+    // Another process may have created the template first.
+    if let Err(error) = fs::rename(&data, &place) {
+        ensure!(place.exists(), "{}: {error}", place.display());
+    }
+    Ok(place)
+}
+
+/// Creates an empty database in a subdirectory of `directory`, and returns its path.
+fn initialize_data_dir(kind: DatabaseKind, directory: &Path) -> Result<PathBuf> {
+    let data = directory.join("data");
     fs::create_dir(&data)?;
     let mut command = match kind {
         DatabaseKind::Postgres => {
@@ -309,23 +317,19 @@ fn template_data_dir(kind: DatabaseKind) -> Result<PathBuf> {
             let mut command = Command::new("mariadb-install-db");
             command.args(["--no-defaults", "--auth-root-authentication-method=normal"]);
             command.args(["--skip-test-db", "--skip-name-resolve", "--innodb-log-file-size=16M"]);
-            command.arg(format!("--datadir={}", data.display())).args(mysql_user_argument());
+            command.args(mysql_directory_arguments(directory)).args(mysql_user_argument());
             command
         }
         DatabaseKind::MySql => {
             let mut command = Command::new(mysqld_path(kind)?);
             command.args(["--no-defaults", "--initialize-insecure", "--innodb-log-file-size=16M"]);
-            command.arg(format!("--datadir={}", data.display())).args(mysql_user_argument());
+            command.args(mysql_directory_arguments(directory)).args(mysql_user_argument());
             command
         }
     };
     let output = command.output()?;
     ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    // Another process may have created the template first.
-    if let Err(error) = fs::rename(&data, &place) {
-        ensure!(place.exists(), "{}: {error}", place.display());
-    }
-    Ok(place)
+    Ok(data)
 }
 
 fn new_temp_dir() -> Result<TempDir> {
@@ -340,6 +344,13 @@ fn mysqld_path(kind: DatabaseKind) -> Result<PathBuf> {
     } else {
         MARIADB_BINARY.into()
     })
+}
+
+/// Keeps the files of MariaDB or MySQL inside `directory`. At startup, a server deletes every
+/// temporary table in its `tmpdir`, including those that another server is using.
+fn mysql_directory_arguments(directory: &Path) -> [String; 2] {
+    let directory = directory.display();
+    [format!("--datadir={directory}/data"), format!("--tmpdir={directory}")]
 }
 
 /// MariaDB and MySQL run as root only with this argument.
@@ -400,3 +411,18 @@ const MARIADB_SETTINGS: [&str; 7] = [
 ];
 /// How long a server may take to start on a busy machine.
 const START_TIME_MAX: Duration = Duration::from_secs(60);
+
+#[cfg(test)]
+mod tests {
+    use super::{DatabaseKind, DatabaseServer, initialize_data_dir, new_temp_dir};
+
+    #[test]
+    #[ignore = "needs databases"]
+    fn mariadb_keeps_the_temporary_tables_of_other_servers() {
+        let table = tempfile::Builder::new().prefix("#sql-temptable-").tempfile().unwrap();
+        initialize_data_dir(DatabaseKind::MariaDb, new_temp_dir().unwrap().path()).unwrap();
+        assert!(table.path().exists(), "the initialization deleted the table");
+        DatabaseServer::start(DatabaseKind::MariaDb, &[]).unwrap();
+        assert!(table.path().exists(), "the server deleted the table");
+    }
+}
