@@ -49,20 +49,10 @@ impl Zab {
     /// takes over immediately. Otherwise an election starts.
     fn leave_role_if_ended(&mut self, ended: RoleHandlerResult, now: Time, out: &mut Vec<Output>) {
         let Err(reason) = ended else { return };
-        match &self.role {
-            Role::Learning(state) => {
-                emit_event(Event::LeaderLost { leader: state.master, reason }, out);
-                state.close_all(out);
-            }
-            Role::Leading(leader_state) => {
-                emit_event(Event::SteppedDown { epoch: leader_state.epoch(), reason }, out);
-                leader_state.close_all(out);
-                self.core.history.end_epoch();
-            }
-            Role::Looking(_) | Role::Halted => return,
+        if matches!(self.role, Role::Looking(_) | Role::Halted) {
+            return;
         }
-        self.core.history.drop_proposal_contexts();
-        out.push(Output::View(ServingRole::WithoutQuorum));
+        self.close_role(reason, out);
         if let Some(leader) = self.core.next_leader.take() {
             let (epoch, zxid) = self.core.history_rank();
             self.core.round += 1;
@@ -74,6 +64,24 @@ impl Zab {
             );
         }
         self.become_looking(now, out);
+    }
+
+    /// Closes the connections of a leader or learner. The caller then sets the next role.
+    fn close_role(&mut self, reason: String, out: &mut Vec<Output>) {
+        match &self.role {
+            Role::Learning(state) => {
+                emit_event(Event::LeaderLost { leader: state.master, reason }, out);
+                state.close_all(out);
+            }
+            Role::Leading(leader_state) => {
+                emit_event(Event::SteppedDown { epoch: leader_state.epoch(), reason }, out);
+                leader_state.close_all(out);
+                self.core.history.end_epoch();
+            }
+            Role::Looking(_) | Role::Halted => {}
+        }
+        self.core.history.drop_proposal_contexts();
+        out.push(Output::View(ServingRole::WithoutQuorum));
     }
 
     /// Ends this member's leadership so that the followers elect one of themselves. Returns false,
@@ -101,6 +109,11 @@ impl Zab {
     }
 
     fn become_looking(&mut self, now: Time, out: &mut Vec<Output>) {
+        self.core.round += 1;
+        self.vote_in_current_round(now, out);
+    }
+
+    fn vote_in_current_round(&mut self, now: Time, out: &mut Vec<Output>) {
         let looking = LookingState::begin(&mut self.core, &mut self.mesh, now, out);
         self.role = Role::Looking(Box::new(looking));
         self.poll_election(now, out);

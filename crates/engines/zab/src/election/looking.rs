@@ -62,14 +62,13 @@ impl LookingState {
             .then(|| (self.proposal.leader, agree.map(|(node, _)| *node).collect()))
     }
 
-    /// Begins a new round.
+    /// Begins to vote in the current round.
     pub(crate) fn begin(
         state: &mut CommonMemberState,
         links: &mut ElectionLinks,
         now: Time,
         out: &mut Vec<Output>,
     ) -> LookingState {
-        state.round += 1;
         state.change_vote(VoteEvent::ElectionStarted);
         let (epoch, zxid) = state.history_rank();
         emit_event(Event::ElectionStarted { round: state.round, zxid, epoch }, out);

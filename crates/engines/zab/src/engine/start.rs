@@ -44,6 +44,7 @@ impl Zab {
         let mut links = ElectionLinks::default();
         links.listen(&member_state, out);
         out.push(Output::View(ServingRole::WithoutQuorum));
+        member_state.round += 1;
         let looking = LookingState::begin(&mut member_state, &mut links, now, out);
         let looking = Role::Looking(Box::new(looking));
         let mut zab =

@@ -113,6 +113,11 @@ impl Zab {
             if self.is_rejoining_former_leader(from, &received) {
                 return self.restart_election("the leader has stepped down".to_owned(), now, out);
             }
+            if self.has_lost_electors() {
+                self.close_role(format!("server {} votes for a better candidate", from.0), out);
+                // In a new round, this member could win the same votes first and lose them again.
+                return self.vote_in_current_round(now, out);
+            }
         }
         // A looking member normally expects a response. The exception is a message from a voter to
         // a non-voter. Voters query only other voters, so such a message is already a response,
@@ -141,6 +146,19 @@ impl Zab {
         matches!(&self.role, Role::Learning(learner) if learner.leader == from)
             && received.round > self.core.elected_round
             && self.core.failed_joins > 1
+    }
+
+    /// Whether this member was elected, but so many of its voters have switched to a better
+    /// candidate that the rest are no quorum. That happens if this member could not reach the
+    /// better candidate, and therefore ended the election without waiting.
+    fn has_lost_electors(&self) -> bool {
+        let Role::Leading(leader_state) = &self.role else { return false };
+        leader_state.lacks_quorum_without(&self.core, |elector| {
+            self.looking.get(&elector).is_some_and(|received| {
+                received.round >= self.core.elected_round
+                    && received.vote.beats(&self.core.elected_vote, &self.core)
+            })
+        })
     }
 
     /// Sends a notification to the other voters, so that they store this member's generation. A

@@ -124,6 +124,22 @@ impl LeaderState {
         is_quorum && state.may_found(self.initial_rank, members)
     }
 
+    /// Whether some of the voters that elected this leader have left it, and the rest cannot
+    /// complete the quorum for which it is waiting.
+    pub(crate) fn lacks_quorum_without(
+        &self,
+        state: &CommonMemberState,
+        has_left: impl Fn(NodeId) -> bool,
+    ) -> bool {
+        let (electors, _) = &self.electors;
+        let (left, mut remaining): (BTreeSet<NodeId>, _) =
+            electors.iter().partition(|elector| has_left(**elector));
+        remaining.extend(self.connected.keys());
+        self.phase == LeaderPhase::Discovery
+            && !left.is_empty()
+            && !self.is_discovery_quorum(state, &remaining)
+    }
+
     /// Handles a voter that elected this leader but has started a new election. If this leader has
     /// already waited long enough for its quorum, it steps down and joins that election.
     pub(crate) fn handle_elector_looking(

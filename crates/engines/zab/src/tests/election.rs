@@ -3,8 +3,8 @@
 use super::harness::{Cluster, ClusterHarness, ensemble_text};
 use super::{alone, ms, z};
 use crate::ELECTION;
-use wire::quorum::PeerState;
 use wire::quorum::ServerState::{Following, Leading, Looking};
+use wire::quorum::{PacketKind, PeerState};
 
 /// The minimum interval between retransmissions of a vote.
 const NOTIFY_MIN: std::time::Duration = ms(200);
@@ -154,6 +154,66 @@ fn better_vote_may_arrive_during_the_finalize_wait() {
     cluster.advance_time(ms(300));
     let status = cluster.status(2);
     assert_eq!((status.role, status.leader), (PeerState::Following, Some(base::NodeId(3))));
+}
+
+/// Member 2 cannot reach 3, so it leads as soon as 1 votes for it. The better vote of 3 is still on
+/// its way to 1.
+fn elected_too_early() -> Cluster {
+    let mut cluster = Cluster::empty(&ensemble_text(3, 0));
+    cluster.part(2, 3);
+    cluster.restart(3);
+    cluster.advance_time(ms(10));
+    cluster.hold(3, 1, ELECTION);
+    cluster.restart(1);
+    cluster.restart(2);
+    cluster.advance_time(ms(10));
+    assert_eq!([1, 2].map(|id| cluster.status(id).role), [PeerState::Looking, PeerState::Leading]);
+    cluster
+}
+
+#[test]
+fn leader_follows_the_better_candidate_to_which_its_voter_switches() {
+    let mut cluster = elected_too_early();
+    cluster.heal();
+    cluster.advance_time(ms(10));
+    assert_eq!((cluster.leader(), cluster.serving()), (Some(3), vec![1, 2, 3]));
+}
+
+/// In each new round, 2 could again win the first vote of 1, and lose it to 3.
+#[test]
+fn leader_that_loses_its_voter_does_not_start_a_new_round() {
+    let mut cluster = elected_too_early();
+    cluster.release(3, 1, ELECTION);
+    cluster.advance_time(ms(300));
+    assert_eq!((cluster.leader(), cluster.serving()), (Some(3), vec![1, 3]));
+    assert_eq!([1, 2, 3].map(|id| cluster.marks(id).round), [1; 3]);
+}
+
+#[test]
+fn leader_waits_while_its_remaining_voters_are_a_quorum() {
+    let mut cluster = alone(4, 5);
+    let [one, two, three] = [1, 2, 3].map(|id| cluster.link_to(id, ELECTION));
+    for (id, link) in [(1, one), (2, two), (3, three)] {
+        cluster.vote(id, link, Looking, (4, 0, 0, 1));
+    }
+    cluster.advance_time(ms(300));
+    cluster.vote(1, one, Looking, (5, 0, 0, 1));
+    cluster.vote(2, two, Looking, (5, 0, 0, 0));
+    assert_eq!(cluster.count(4, "stopped leading"), 0, "the vote of 2 is from an earlier round");
+    cluster.vote(2, two, Looking, (5, 0, 0, 2));
+    assert_eq!(cluster.votes(2, two).last(), Some(&(Looking, 5, 2)));
+}
+
+#[test]
+fn established_leader_ignores_a_better_vote_of_its_voter() {
+    let mut cluster = alone(2, 3);
+    cluster.support(1, 2);
+    let learner = cluster.learner(1, 2, PacketKind::FollowerInfo);
+    cluster.promise(1, learner, 0, 0);
+    cluster.ack(1, learner, z(1, 0));
+    let one = cluster.link_to(1, ELECTION);
+    cluster.vote(1, one, Looking, (3, 0, 0, 1));
+    assert_eq!((cluster.leaders(), cluster.count(2, "stopped leading")), (vec![2], 0));
 }
 
 /// An ensemble in which member 3 is a real observer and members 1 and 2 are scripted participants.
