@@ -1,7 +1,7 @@
 """Generates a block over two databases, and checks it by the balances.
 
 A block that returns has committed everything that was done in it. A block that raises has committed nothing, unless it
-says that the outcome is unknown, or was interrupted and reports its outcome. A block without mistakes returns.
+says that the outcome is unknown, or was cancelled or stopped and reports its outcome. A block without mistakes returns.
 """
 
 from __future__ import annotations
@@ -120,8 +120,9 @@ class Program:
         if self._interrupt and not self._setting.proxy.interruptions.pop(block.id, None):
             expected = asyncio.CancelledError if self._is_async else self._interrupt
             is_unknown = block.id in self._setting.proxy.unanswered
-            error = tx.OutcomeUnknownError if is_unknown and issubclass(expected, Exception) else expected
+            error = tx.OutcomeUnknownError if issubclass(expected, Exception) else expected
             assert isinstance(raised, error), f"{raised!r} instead of {error}"
+            assert error is expected or isinstance(raised.__cause__, expected), f"{raised!r} lacks its cause"
             assert (block.outcome == "unknown") == is_unknown, f"{block.outcome} after an interruption"
         else:
             assert block.outcome == ("aborted" if raised else "committed"), f"{block.outcome} after {raised!r}"

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import contextvars
 import dataclasses
 import functools
@@ -26,6 +27,7 @@ from quorate._errors import (
     SubmissionUnknownError,
     TransactionError,
     UnavailableError,
+    raise_if_may_have_committed,
 )
 from quorate._shield import GracePeriod
 from quorate._steps import Step, to_json
@@ -224,7 +226,17 @@ class OpenTransaction:
     async def _prepare_branch(self, work: Work) -> None:
         await work.end()
 
-    async def abort(self) -> None:
+    async def fail(self, error: BaseException) -> None:
+        """Ends the block after any exception. A signal handler can raise one at any point of the commit."""
+        if self.outcome == "open":
+            await self._abort()
+            return
+        # The commit may not have released the connections. A second interruption must not hide the outcome.
+        with contextlib.suppress(Exception):
+            await release_all(self._all, self.outcome == "committed")
+        raise_if_may_have_committed(self.id, self.outcome, error)
+
+    async def _abort(self) -> None:
         self.outcome = "aborted"
         # The driver only reports that the database has closed its connection.
         if time.monotonic() >= self._until:
@@ -250,9 +262,6 @@ class OpenTransaction:
         except BaseException as error:
             if self.outcome == "unknown" and not isinstance(error, GeneratorExit):
                 await self._learn_outcome()
-            # Only a request to stop is more important than an unknown outcome.
-            if self.outcome == "unknown" and isinstance(error, Exception):
-                raise OutcomeUnknownError(self.id, f"interrupted by {error!r}") from error
             raise
         finally:
             self.grace.extend(_RELEASE_MAX)
@@ -322,11 +331,12 @@ class LocalTransaction(OpenTransaction):
         await work.driver.check(work.driver.statements.check)
 
     async def commit(self) -> None:
+        self.outcome = "unknown"
         try:
             for work in self._all:
                 await work.end()
         except BaseException as error:
-            await self.abort()
+            await self._abort()
             self.outcome = "unknown"
             if isinstance(error, Exception):
                 raise OutcomeUnknownError(self.id, "without a server, some databases may have committed") from error

@@ -37,7 +37,10 @@ class AlreadyCommittedError(TransactionError):
 
 
 class OutcomeUnknownError(TransactionError):
-    """The commit was sent, but no server has reported its outcome. Call `Coordinator.state(id)` later.
+    """The transaction may have committed. Call `Coordinator.state(id)` before you run the block again.
+
+    Either no server has reported the outcome, or the exception in `__cause__` has interrupted the commit. The block's
+    `outcome` has what the client has learned since.
 
     After `Coordinator.message`, the id is that of the message, and `Coordinator.saga_state` takes it.
     """
@@ -64,3 +67,14 @@ class SubmissionUnknownError(TransactionError):
     def __init__(self, key: str, why: str) -> None:
         super().__init__(key, why)
         self.key = key
+
+
+def raise_if_may_have_committed(name: str, outcome: str, error: BaseException) -> None:
+    """Replaces the exception of a block that may have committed, because programs retry after any ordinary one.
+
+    A cancellation or an exit is no `Exception`, and must reach the code that has asked for it.
+    """
+    if not isinstance(error, Exception) or isinstance(error, (OutcomeUnknownError, PartlyCommittedError)):
+        return
+    if outcome in ("committed", "unknown"):
+        raise OutcomeUnknownError(name, f"interrupted by {error!r}") from error

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 from collections.abc import Iterable
 
@@ -13,6 +14,7 @@ from quorate._errors import (
     OutcomeUnknownError,
     PartlyCommittedError,
     TransactionError,
+    raise_if_may_have_committed,
 )
 from quorate._shield import GracePeriod
 from quorate._steps import Call, Step
@@ -23,7 +25,7 @@ class Message:
     """The block of `Coordinator.message`."""
 
     id = ""
-    #: `open`, `committed`, `aborted` or `unknown`. Read it if a signal or a cancellation has ended the block.
+    #: `open`, `committed`, `aborted` or `unknown`. Read it if a cancellation or an exit has ended the block.
     outcome = "open"
 
     def __str__(self) -> str:
@@ -31,7 +33,7 @@ class Message:
 
 
 class LocalMessage:
-    """Call `prepare`, and then `begin` and `commit`. After an exception before `commit`, call `abort`."""
+    """Call `prepare`, and then `begin` and `commit`. After an exception, call `fail`."""
 
     def __init__(self, client: Client, connection: object) -> None:
         self._client, self._connection = client, connection
@@ -80,7 +82,16 @@ class LocalMessage:
             finally:
                 await self._report()
 
-    async def abort(self, error: BaseException) -> None:
+    async def fail(self, error: BaseException) -> None:
+        """See `OpenTransaction.fail`."""
+        if self.view.outcome == "open":
+            await self._abort(error)
+            return
+        with contextlib.suppress(Exception):
+            await self._work.release(self.view.outcome == "committed")
+        raise_if_may_have_committed(self.view.id, self.view.outcome, error)
+
+    async def _abort(self, error: BaseException) -> None:
         self.view.outcome = "aborted"
         if not self._has_begun:
             await self._work.release(False)

@@ -31,11 +31,11 @@ class GracePeriod:
 
 
 async def shielded(work: Coroutine[object, None, None], grace: GracePeriod) -> None:
-    """Raises a cancellation only after `work` has ended. `asyncio.shield` would leave it using the connections."""
+    """Raises an interruption only after `work` has ended. `asyncio.shield` would leave it using the connections."""
     task = asyncio.ensure_future(work)
     try:
         await asyncio.wait([task])
-    except asyncio.CancelledError:
+    except (asyncio.CancelledError, Exception):  # only a signal handler raises an Exception here
         # A cancelled scope of anyio would interrupt every wait at once.
         anyio = sys.modules.get("anyio")
         with anyio.CancelScope(shield=True) if anyio else contextlib.nullcontext():

@@ -47,10 +47,10 @@ class Coordinator:
             if any(inspect.getcoroutinestate(call) == inspect.CORO_CREATED for call in calls):
                 raise TransactionError("a call of enlist(), step() or submit() was not awaited")  # noqa: TRY301
             await transaction.prepare()
-        except BaseException:
-            await shielded(transaction.abort(), transaction.grace)
+            await shielded(transaction.commit(), transaction.grace)
+        except BaseException as error:
+            await shielded(transaction.fail(error), transaction.grace)
             raise
-        await shielded(transaction.commit(), transaction.grace)
 
     @contextlib.asynccontextmanager
     async def message(  # noqa: PLR0913
@@ -69,10 +69,10 @@ class Coordinator:
             await message.begin(key)
             yield message.view
             await message.flush()
+            await shielded(message.commit(), message.grace)
         except BaseException as error:
-            await shielded(message.abort(error), message.grace)
+            await shielded(message.fail(error), message.grace)
             raise
-        await shielded(message.commit(), message.grace)
 
     async def state(self, transaction: str) -> str:
         return await self._client.state(transaction)

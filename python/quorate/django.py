@@ -20,6 +20,7 @@ from django.conf import settings
 from django.core.exceptions import ImproperlyConfigured, MiddlewareNotUsed
 from django.db import connections, transaction
 
+from quorate._errors import raise_if_may_have_committed
 from quorate.tx import AbortedError, Transaction
 
 __all__ = ["AtomicRequestsMiddleware", "atomic", "atomic_request"]
@@ -41,8 +42,15 @@ def atomic(*, key: str | None = None, using: Iterable[str] | None = None) -> Ite
     outer = next(filter(None, (vars(connections[alias]).get(_BLOCK) for alias in settings.QUORATE_DATABASES)), None)
     if outer and (key is not None or any(_BLOCK not in vars(connections[alias]) for alias in aliases)):
         raise ValueError(_CANNOT_NEST)
-    with _inner_block(outer, aliases) if outer else _outer_block(key, aliases) as tx:
-        yield tx
+    tx = None
+    try:
+        with _inner_block(outer, aliases) if outer else _outer_block(key, aliases) as tx:
+            yield tx
+    except Exception as error:
+        # A signal can also arrive after the coordinator's block has ended.
+        if tx is not None:
+            raise_if_may_have_committed(tx.id, tx.outcome, error)
+        raise
 
 
 @contextlib.contextmanager

@@ -77,10 +77,10 @@ class Coordinator:
         try:
             yield Transaction(transaction)
             run(transaction.prepare())
-        except BaseException:
-            run(transaction.abort())
+            run(transaction.commit())
+        except BaseException as error:
+            run(transaction.fail(error))
             raise
-        run(transaction.commit())
 
     @contextlib.contextmanager
     def message(  # noqa: PLR0913
@@ -105,10 +105,10 @@ class Coordinator:
             run(message.begin(key))
             yield message.view
             run(message.flush())
+            run(message.commit())
         except BaseException as error:
-            run(message.abort(error))
+            run(message.fail(error))
             raise
-        run(message.commit())
 
     def state(self, transaction: str) -> str:
         """Returns `open`, `unknown`, `committing`, `committed` or `aborted`."""
@@ -134,7 +134,7 @@ class Transaction:
 
     @property
     def outcome(self) -> str:
-        """`open`, `committed`, `aborted` or `unknown`. Read it if a signal or a cancellation has ended the block."""
+        """`open`, `committed`, `aborted` or `unknown`. Read it if a cancellation or an exit has ended the block."""
         return self._transaction.outcome
 
     @property
@@ -145,9 +145,9 @@ class Transaction:
     def enlist(self, database: str, connection: _C) -> _C:
         """Begins a branch on a connection to the named database, and returns the connection.
 
-        It may be a connection of psycopg, psycopg2, PyMySQL or Django, or a session of SQLAlchemy. All statements that
-        run on it until the end of the block belong to this transaction. A session's open transaction in PostgreSQL
-        becomes the branch, with its earlier work. Any other open transaction is refused.
+        It may be a connection of psycopg, psycopg2, PyMySQL, mysqlclient or Django, or a session of SQLAlchemy. All
+        statements that run on it until the end of the block belong to this transaction. A session's open transaction in
+        PostgreSQL becomes the branch, with its earlier work. Any other open transaction is refused.
         """
         run(self._transaction.enlist(database, connection))
         return connection
