@@ -8,9 +8,11 @@ import dataclasses
 import functools
 import importlib
 import itertools
+import re
 import sys
 import types
 from collections.abc import AsyncIterator, Callable
+from importlib import metadata
 from typing import cast
 
 import asyncpg
@@ -58,6 +60,12 @@ class Databases:
         return pymysql.connect(
             unix_socket=self.socket, user="root", database="shop", autocommit=autocommit, cursorclass=cursor
         )
+
+    def shop2(self, autocommit: bool = False) -> pymysql.Connection:
+        """A connection of mysqlclient. In other programs PyMySQL takes that module's place for Django."""
+        import MySQLdb  # noqa: PLC0415
+
+        return MySQLdb.connect(unix_socket=self.socket, user="root", database="shop", autocommit=autocommit)
 
     def admin(self, database: str) -> psycopg.Connection | pymysql.Connection:
         return self.bank(True) if database == "bank" else self.shop(True)
@@ -111,8 +119,8 @@ class Client:
 
     async def recover(self) -> None:
         """What a program does after it has lost its connection."""
-        if isinstance(self._connection, pymysql.Connection):
-            self._connection.ping(reconnect=True)
+        if hasattr(self._connection, "ping"):
+            self._connection.ping(True)
 
 
 class AsyncPsycopg(Client):
@@ -286,8 +294,28 @@ def django_model() -> type[models.Model]:
     return ShopEntry
 
 
+def django_accepts_drivers() -> bool:
+    """Django refuses the oldest versions of psycopg and PyMySQL that the package accepts."""
+    return version_of("psycopg") >= (3, 1, 8) and version_of("pymysql") >= (1, 1)
+
+
+def version_of(package: str) -> tuple[int, ...]:
+    return tuple(map(int, re.findall(r"\d+", metadata.version(package))))
+
+
+def with_autocommit(engine: sqlalchemy.Engine) -> sqlalchemy.Engine:
+    if version_of("sqlalchemy") >= (2, 0, 38):
+        return engine.execution_options(isolation_level="AUTOCOMMIT")
+    # In earlier versions, the connections of such a copy have no events.
+    return sqlalchemy.create_engine(engine.url, pool=engine.pool.recreate(), isolation_level="AUTOCOMMIT")
+
+
 def configure_django(databases: Databases, driver: str) -> None:
-    pymysql.install_as_MySQLdb()
+    """With `psycopg` Django uses PyMySQL for the shop, and with `psycopg2` it uses mysqlclient."""
+    if not django_accepts_drivers():
+        driver = "psycopg2"
+    if driver == "psycopg":
+        pymysql.install_as_MySQLdb()
     parameters = databases.parameters()
     bank = {"NAME": parameters.pop("dbname"), "OPTIONS": {**parameters, "options": QUICK_DEADLOCKS}}
     shop = {"NAME": "shop", "USER": "root", "HOST": databases.socket}
@@ -308,13 +336,18 @@ def configure_django(databases: Databases, driver: str) -> None:
 
 
 def clients(databases: Databases, driver: str = "psycopg") -> dict[str, dict[str, Callable[[], Client]]]:
-    """For each database, the ways to use it, by name. `driver` is for the blocking ORMs in PostgreSQL."""
+    """For each database, the ways to use it, by name. `driver` is for the blocking ORMs, as in `configure_django`."""
     configure_django(databases, driver)
     connect = databases.bank if driver == "psycopg" else databases.bank2
     pools = {
         "bank": sqlalchemy.create_engine(f"postgresql+{driver}://", creator=connect),
         "shop": sqlalchemy.create_engine("mysql+pymysql://", creator=databases.shop),
     }
+    mysqlclient: dict[str, Callable[[], Client]] = {}
+    if driver == "psycopg2":
+        pools["shop"] = sqlalchemy.create_engine("mysql+mysqldb://", creator=databases.shop2)
+        mysqlclient["mysqlclient"] = lambda: Client(databases.shop2())
+        mysqlclient["mysqlclient with autocommit"] = lambda: Client(databases.shop2(True))
     pool = psycopg2.pool.ThreadedConnectionPool(
         2, 4, databases.postgres, options=QUICK_DEADLOCKS, cursor_factory=psycopg2.extras.RealDictCursor
     )
@@ -330,7 +363,7 @@ def clients(databases: Databases, driver: str = "psycopg") -> dict[str, dict[str
         return lambda: Session(AsyncSession(engine), joins=level != "AUTOCOMMIT")
 
     def orms(name: str) -> dict[str, Callable[[], Client]]:
-        autocommit = pools[name].execution_options(isolation_level="AUTOCOMMIT")
+        autocommit = with_autocommit(pools[name])
         return {
             "SQLAlchemy": lambda: Session(orm.Session(pools[name]), joins=name == "bank"),
             "SQLAlchemy with autocommit": lambda: Session(orm.Session(autocommit)),
@@ -357,6 +390,7 @@ def clients(databases: Databases, driver: str = "psycopg") -> dict[str, dict[str
             "PyMySQL": lambda: Client(databases.shop()),
             "PyMySQL with autocommit": lambda: Client(databases.shop(True)),
             "PyMySQL unbuffered": lambda: Client(databases.shop(cursor=pymysql.cursors.SSDictCursor)),
+            **mysqlclient,
             **orms("shop"),
         },
     }

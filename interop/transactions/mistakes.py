@@ -200,7 +200,7 @@ def refusals() -> None:
         cursor.execute(insert(0, taken))
         connection.commit()
         tries = [["SAVEPOINT s", insert(-1), insert(-1, taken), "ROLLBACK TO SAVEPOINT s"]]
-        if isinstance(connection, pymysql.Connection):
+        if not isinstance(connection, psycopg.Connection):
             tries += [[insert(-1, taken)], [insert(-1, taken).replace("INSERT", "INSERT IGNORE")]]
         for statements in tries:
             headers = {"Quorate-Transaction": uuid.uuid4().hex, "Quorate-Step": "s"}

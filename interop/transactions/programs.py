@@ -1,7 +1,7 @@
 """Runs generated programs with every driver and ORM: programs.py API POSTGRES MARIADB_SOCKET FIRST COUNT DRIVER
 
 Each seed yields a block (`blocks.py`) and a service with a barrier (`calls.py`). The blocking ORMs use DRIVER,
-`psycopg` or `psycopg2`, because Django has only one in a process.
+`psycopg` (with PyMySQL) or `psycopg2` (with mysqlclient), because Django has only one of each pair in a process.
 """
 
 from __future__ import annotations

@@ -83,9 +83,6 @@ def refused_sessions() -> None:
             tx.enlist(name, session)
         tally.same(f"the write before {what}", True, session.get(Entry, key) is not None)
 
-    with expect("a driver that hides its transaction status", [0, 0], TypeError), coordinator.transaction() as tx:
-        delattr(shop := databases.shop(), "server_status")
-        tx.enlist("shop", shop)
     with orm.Session(SHOP) as session:
         refused("an open transaction in MariaDB", "shop", session)
     with orm.Session(BANK) as session:

@@ -1,4 +1,4 @@
-"""Transactions on a PyMySQL connection. PyMySQL is not imported.
+"""Transactions on a connection of PyMySQL or mysqlclient. Neither driver is imported.
 
 In a branch, the database itself refuses to commit or roll back, also after a deadlock. A local transaction does not use
 XA, which Galera and most proxies lack. It has a savepoint instead, which any later transaction lacks.
@@ -20,7 +20,9 @@ class Connection(Protocol):
     def autocommit(self, value: bool, /) -> None: ...
     def get_autocommit(self) -> bool: ...
     def cursor(self) -> Cursor: ...
-    def query(self, sql: str | bytes, /) -> int: ...
+    def query(self, sql: str | bytes, /) -> object: ...
+    def affected_rows(self) -> int: ...
+    def ping(self, reconnect: bool, /) -> None: ...
     def rollback(self) -> None: ...
     def close(self) -> None: ...
 
@@ -46,8 +48,7 @@ class MySql(Driver):
         return Statements(begin=[start], check=[end], prepare=[f"{commit} ONE PHASE"], abandon=[end, rollback])
 
     async def begin(self) -> None:
-        # ping() would connect again, and later statements would run outside the transaction.
-        self._replace("connect", _refuse_to_connect)
+        self._prevent_reconnection()
         if self.statements:
             self._run(*self.statements.begin)
             return
@@ -67,7 +68,7 @@ class MySql(Driver):
         try:
             self._run(*statements)
         except Exception as error:
-            code = next(iter(error.args), None)
+            code = _code_of(error)
             if code == _NO_SUCH_SAVEPOINT:
                 raise BranchEndedError(ENDED) from error
             if code in _ROLLED_BACK:
@@ -95,11 +96,23 @@ class MySql(Driver):
         return await self.execute(f"INSERT IGNORE INTO {table_and_values}") == 1
 
     async def watch_writes(self) -> None:
-        self._attempts, query = self._count_attempts(), self._connection.query
-        self._replace("query", lambda sql, *more, **named: self._writes.run(sql, lambda: query(sql, *more, **named)))
+        query = self._connection.query
+
+        def watched_query(sql: str | bytes, *arguments: object, **options: object) -> object:
+            self._writes.note_attempt(sql)
+            returned = query(sql, *arguments, **options)
+            self._writes.note_success(sql, self._connection.affected_rows())
+            return returned
+
+        self._attempts = self._count_attempts()
+        self._replace("query", watched_query)
 
     async def may_have_written(self) -> bool:
         return not self._writes.are_all_void and (self._attempts is None or self._count_attempts() != self._attempts)
+
+    def _prevent_reconnection(self) -> None:
+        """ping() would connect again, and later statements would run outside the transaction."""
+        self._replace("connect", _refuse_to_connect)
 
     def _count_attempts(self) -> int | None:
         """The rows that the connection has written, including those that were rejected or rolled back."""
@@ -131,12 +144,46 @@ class MySql(Driver):
 
     def _replace(self, method: str, replacement: object) -> None:
         setattr(self._connection, method, replacement)
-        self._restore.callback(delattr, self._connection, method)
+        self._restore.callback(self._remove_replacement, method)
+
+    def _remove_replacement(self, method: str) -> None:
+        delattr(self._connection, method)
 
     def _run(self, *statements: str) -> None:
         for statement in statements:
             with contextlib.closing(self._connection.cursor()) as cursor:
                 cursor.execute(statement)
+
+
+class MySqlClient(MySql):
+    """mysqlclient hides the server's status, and connects again inside its C library."""
+
+    async def is_in_transaction(self) -> bool:
+        try:
+            return bool(await self.execute("SELECT 1 FROM DUAL WHERE @@in_transaction"))
+        except Exception as error:
+            if _code_of(error) != _UNKNOWN_VARIABLE:
+                raise
+        # MySQL lacks MariaDB's variable, but refuses to set the next transaction's access mode inside a transaction.
+        try:
+            self._run("SET @@transaction_read_only = @@transaction_read_only")
+        except Exception as error:
+            if _code_of(error) != _TRANSACTION_IN_PROGRESS:
+                raise
+            return True
+        return False
+
+    def _prevent_reconnection(self) -> None:
+        ping = self._connection.ping
+        self._replace("ping", lambda *_: ping(False))
+
+    def _remove_replacement(self, method: str) -> None:
+        # The connection refuses delattr().
+        del vars(self._connection)[method]
+
+
+def _code_of(error: Exception) -> object:
+    return next(iter(error.args), None)
 
 
 def _refuse_to_connect() -> None:
@@ -151,6 +198,8 @@ def _refuse_autocommit(value: bool) -> None:
 _GUARD = "SAVEPOINT quorate_guard"
 _RELEASE_GUARD = f"RELEASE {_GUARD}"
 _IN_TRANSACTION = 1
+_UNKNOWN_VARIABLE = 1193
 _NO_SUCH_SAVEPOINT = 1305
+_TRANSACTION_IN_PROGRESS = 1568
 _ROLLED_BACK = (1399, 1402, 1613, 1614)
 _WRITES = "SHOW SESSION STATUS WHERE Variable_name IN ('Handler_write', 'Handler_update', 'Handler_delete')"

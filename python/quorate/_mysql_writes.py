@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
 
 
 class Writes:
@@ -18,20 +17,24 @@ class Writes:
         """Whether there were writes, and each has failed, has changed no row, or was rolled back."""
         return self._has_tried and not self._count
 
-    def run(self, sql: str | bytes, execute: Callable[[], int]) -> int:
-        """Follows one statement. `execute` returns the number of rows that it has affected."""
-        text = (sql if isinstance(sql, str) else bytes(sql).decode(errors="replace")).strip().rstrip(";").lower()
-        is_write = bool(_WRITE.match(text))
-        self._has_tried |= is_write
-        rows = execute()
+    def note_attempt(self, sql: str | bytes) -> None:
+        self._has_tried |= bool(_WRITE.match(_normalized(sql)))
+
+    def note_success(self, sql: str | bytes, rows: int) -> None:
+        """`rows` is the number of rows that the statement has affected."""
+        text = _normalized(sql)
         if savepoint := _SAVEPOINT.fullmatch(text):
             if savepoint["back"]:
                 self._count = self._savepoints.get(savepoint["name"], self._count)
             else:
                 self._savepoints[savepoint["name"]] = self._count
-        elif _SECOND_STATEMENT.search(text) or (rows if is_write else not _READ.match(text)):
+        elif _SECOND_STATEMENT.search(text) or (rows if _WRITE.match(text) else not _READ.match(text)):
             self._count += 1
-        return rows
+
+
+def _normalized(sql: str | bytes) -> str:
+    text = sql if isinstance(sql, str) else bytes(sql).decode(errors="replace")
+    return text.strip().rstrip(";").lower()
 
 
 _WRITE = re.compile(r"(insert|update|delete|replace)\b")

@@ -9,6 +9,7 @@ import subprocess
 import tempfile
 import threading
 import time
+import types
 import uuid
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -101,9 +102,18 @@ def django_databases() -> dict[str, str]:
         if wrapper.vendor == "postgresql":
             urls[name] = _url("postgres", getattr(wrapper.connection, "info"), "dbname")  # noqa: B009
         else:
-            path = getattr(wrapper.connection, "unix_socket", None)
-            urls[name] = _url("mysql", wrapper.connection, "db") + (f"?socket={quote(path)}" if path else "")
+            source = wrapper.connection
+            if not hasattr(source, "unix_socket"):
+                source = _mysqlclient_parameters(wrapper.get_connection_params())
+            path = getattr(source, "unix_socket", None)
+            urls[name] = _url("mysql", source, "db") + (f"?socket={quote(path)}" if path else "")
     return urls
+
+
+def _mysqlclient_parameters(parameters: Mapping[str, object]) -> object:
+    """A connection of mysqlclient does not show its password and socket, so these come from Django's settings."""
+    defaults = {"user": "", "password": "", "host": "localhost", "port": 3306, "db": parameters.get("database")}
+    return types.SimpleNamespace(**{**defaults, **parameters})
 
 
 def _url(scheme: str, source: object, database_attribute: str) -> str:

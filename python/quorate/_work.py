@@ -112,12 +112,10 @@ def _driver_of(connection: object) -> Driver:
         return _asyncpg.Asyncpg(cast("_asyncpg.Connection", connection))
     query = getattr(connection, "query", None)
     if hasattr(connection, "get_autocommit") and query and not inspect.iscoroutinefunction(query):
-        # Without this attribute, an open transaction would go unnoticed.
-        if not hasattr(connection, "server_status"):
-            raise TypeError("mysqlclient is not supported: use PyMySQL, in Django with pymysql.install_as_MySQLdb()")
-        return _mysql.MySql(cast("_mysql.Connection", connection))
+        kind = _mysql.MySql if hasattr(connection, "server_status") else _mysql.MySqlClient
+        return kind(cast("_mysql.Connection", connection))
     raise TypeError(
-        "expected one connection of psycopg, psycopg2, asyncpg or PyMySQL, or a SQLAlchemy Session or "
+        "expected one connection of psycopg, psycopg2, asyncpg, PyMySQL or mysqlclient, or a SQLAlchemy Session or "
         f"Django connection that uses one, not {type(connection)}"
     )
 

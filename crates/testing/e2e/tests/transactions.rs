@@ -105,14 +105,19 @@ impl Fixture {
         Ok(())
     }
 
-    fn run_frameworks(&self, server: &TxServer) -> Result<()> {
+    /// Runs the scenarios whose results depend on the drivers and ORMs.
+    fn run_scenarios(&self, server: &TxServer) -> Result<()> {
+        self.run("mistakes.py", server, &[])?;
+        for program in ["messages.py", "mysqlclient.py"] {
+            self.run(program, server, &[&self.service.to_string()])?;
+        }
         let port = free_port();
         let _pooler = PgBouncer::start(&self.postgres, port)?;
-        self.run("stacks.py", server, &[&port.to_string()])?;
-        self.run("projects.py", server, &[])
+        self.run("stacks.py", server, &[&port.to_string()])
     }
 
-    /// Runs `seeds` seeds with the ORMs on psycopg, and a third as many more on psycopg2.
+    /// Runs `seeds` seeds with the ORMs on psycopg and PyMySQL, and a third as many more on psycopg2
+    /// and mysqlclient.
     fn run_generated(&self, server: &TxServer, seeds: u64) -> Result<()> {
         let first: u64 = number_from_env("E2E_SEED", 0);
         for (first, count, driver) in
@@ -145,9 +150,8 @@ fn clients_work(kind: Software) -> Result<()> {
     let server = fixture.serve(quorate_command("tx")?)?;
     fixture.run("statements.py", &server, &[])?;
     fixture.run("client.py", &server, &[&fixture.service.to_string()])?;
-    fixture.run("mistakes.py", &server, &[])?;
-    fixture.run("messages.py", &server, &[&fixture.service.to_string()])?;
-    fixture.run_frameworks(&server)?;
+    fixture.run_scenarios(&server)?;
+    fixture.run("projects.py", &server, &[])?;
     let text = lists(&server, true, "bank: fsync = off")?;
     ensure!(text.starts_with("nothing is in doubt\n"), "{text}");
     Ok(())
@@ -163,6 +167,14 @@ fn python_programs_and_the_manuals_examples_work() -> Result<()> {
 #[ignore = "needs databases, MySQL; slow"]
 fn python_programs_work_with_mysql() -> Result<()> {
     clients_work(Software::MySql)
+}
+
+#[test]
+#[ignore = "needs databases"]
+fn a_time_limit_never_hides_that_python_has_committed() -> Result<()> {
+    let fixture = Fixture::start(Software::MariaDb)?;
+    let server = fixture.serve(quorate_command("tx")?)?;
+    fixture.run("time_limits.py", &server, &[&fixture.service.to_string()])
 }
 
 #[test]
@@ -202,16 +214,25 @@ fn generated_python_programs_keep_their_balances_with_mysql() -> Result<()> {
 fn libraries_work(drivers: &'static str) -> Result<()> {
     let fixture = Fixture { drivers, ..Fixture::start(Software::MariaDb)? };
     let server = fixture.serve(quorate_command("tx")?)?;
-    fixture.run("mistakes.py", &server, &[])?;
-    fixture.run("messages.py", &server, &[&fixture.service.to_string()])?;
-    fixture.run_frameworks(&server)?;
+    fixture.run_scenarios(&server)?;
+    fixture.run("projects.py", &server, &[])?;
+    fixture.run_generated(&server, 300)
+}
+
+/// Django refuses these versions of psycopg and PyMySQL, so its example project cannot run.
+#[test]
+#[ignore = "needs databases; slow"]
+fn the_oldest_python_libraries_work() -> Result<()> {
+    let fixture = Fixture { drivers: "drivers-oldest", ..Fixture::start(Software::MariaDb)? };
+    let server = fixture.serve(quorate_command("tx")?)?;
+    fixture.run_scenarios(&server)?;
     fixture.run_generated(&server, 300)
 }
 
 #[test]
 #[ignore = "needs databases; slow"]
-fn the_oldest_python_libraries_work() -> Result<()> {
-    libraries_work("drivers-oldest")
+fn the_oldest_python_libraries_that_the_orms_fully_support_work() -> Result<()> {
+    libraries_work("drivers-oldest-for-orms")
 }
 
 #[test]

@@ -1,0 +1,5 @@
+"""Type stubs for the parts of mysqlclient that interop/transactions uses. Its connections resemble PyMySQL's."""
+
+from pymysql import Connection
+
+def connect(*, unix_socket: str, user: str, database: str, autocommit: bool) -> Connection: ...
