@@ -251,7 +251,7 @@ def _connections(session: Session) -> list[Connection]:
 
 def _private(owner: object, name: str) -> object:
     if not hasattr(owner, name):
-        raise TypeError(f"SQLAlchemy {sqlalchemy.__version__} lacks {name}: install quorate[sqlalchemy]")
+        raise TypeError(f"SQLAlchemy {sqlalchemy.__version__} lacks {name}: install SQLAlchemy 2.0 or 2.1")
     return getattr(owner, name)
 
 

@@ -75,7 +75,7 @@ def _binary() -> str:
 def _installed_binary() -> str:
     """The binary of this package's wheel, which need not be on the PATH. Without one, the name to look up there."""
     site = Path(__file__).parent.parent
-    for package in metadata.distributions(name="quorate", path=[str(site)]):
+    for package in metadata.distributions(name="quorate-py", path=[str(site)]):
         for file in package.files or []:
             if file.name == "quorate" and (site / file).is_file():
                 return str(site / file)
