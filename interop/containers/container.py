@@ -14,6 +14,27 @@ ZOOKEEPER = "ZooKeeper"
 _NUMBERS = itertools.count()
 
 
+def enable_memory_controller(top: Path) -> None:
+    """Gives the children of a version 2 cgroup their memory files.
+
+    Only the machine's root cgroup may have both processes and such children ("No Internal Process Constraint" in the
+    kernel's cgroup-v2.rst). The top of a container is not that root, so its processes must first move to a child.
+    """
+    control = top / "cgroup.subtree_control"
+    if "memory" in control.read_text().split():
+        return
+    is_machine_root = not (top / "cgroup.type").exists()
+    # A process may fork before it has moved.
+    while not is_machine_root and (processes := (top / "cgroup.procs").read_text().split()):
+        if "0" in processes:
+            raise RuntimeError(f"{top} has processes of another PID namespace, which cannot be moved")
+        (top / "init").mkdir(exist_ok=True)
+        for process in processes:
+            with contextlib.suppress(ProcessLookupError):
+                (top / "init/cgroup.procs").write_text(process)
+    control.write_text("+memory")
+
+
 class Cgroup:
     """A new cgroup without swap. With version 2, whose cgroups have processes or children, it is at the top."""
 
@@ -21,6 +42,8 @@ class Cgroup:
         groups = (line.split(":", 2) for line in Path("/proc/self/cgroup").read_text().splitlines())
         own = next((path for _, controllers, path in groups if "memory" in controllers.split(",")), None)
         parent = Path("/sys/fs/cgroup") if own is None else Path(f"/sys/fs/cgroup/memory{own}")
+        if own is None:
+            enable_memory_controller(parent)
         self.directory = parent / f"quorate-check-{os.getpid()}-{next(_NUMBERS)}"
         self.directory.mkdir()
         self._limit = self.directory / ("memory.max" if own is None else "memory.limit_in_bytes")
