@@ -21,14 +21,18 @@ ENV ZOO_CONF_DIR=/conf ZOO_DATA_DIR=/data ZOO_DATA_LOG_DIR=/datalog ZOO_LOG_DIR=
 ARG ZOOKEEPER_VERSION=3.9.5
 WORKDIR /apache-zookeeper-${ZOOKEEPER_VERSION}-bin
 
+# The base image's dpkg skips /usr/share/doc, which has the licences of the linked crates.
+# Bitnami's chart runs /entrypoint.sh, but its settings and probes would not work.
 COPY quorate.deb /tmp/
 RUN groupadd --gid 1000 zookeeper \
  && useradd --uid 1000 --gid zookeeper --no-create-home zookeeper \
- && dpkg -i /tmp/quorate.deb && rm /tmp/quorate.deb \
+ && dpkg --path-include='/usr/share/doc/quorate/*' -i /tmp/quorate.deb && rm /tmp/quorate.deb \
  && install -d -o zookeeper -g zookeeper /conf /data /datalog /logs . bin conf lib \
  && ln -s /usr/bin/zk*.sh bin \
  && printf '#!/bin/bash\nexec quorate container "$@"\n' >/docker-entrypoint.sh \
- && chmod 755 /docker-entrypoint.sh
+ && printf '#!/bin/sh\necho "%s" >&2\nexit 2\n' >/entrypoint.sh \
+      "Bitnami's chart cannot run Quorate. Use Quorate's chart with fromBitnami=true: see docs/operating/bitnami.md." \
+ && chmod 755 /docker-entrypoint.sh /entrypoint.sh
 
 VOLUME ["/data", "/datalog", "/logs"]
 EXPOSE 2181 2888 3888 8080

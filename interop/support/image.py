@@ -38,6 +38,8 @@ class Options:
     """The names of volumes by their paths. A new volume belongs to root, like a new directory on the host."""
     user: str = "root"
     host: str = "zk-0"
+    domain: str = ""
+    """The rest of a fully qualified host name."""
     is_read_only: bool = False
 
 
@@ -71,6 +73,9 @@ class Image:
         buildah = ["buildah", f"--root={work}/images", f"--runroot={work}/run", "--storage-driver=vfs"]
         base = run(*buildah, "from", "scratch")
         run(*buildah, "add", base, run("packaging/bare-debian"), "/")
+        # The slim image makes dpkg skip documentation.
+        (work / "slim").write_text("path-exclude /usr/share/doc/*\npath-include /usr/share/doc/*/copyright\n")
+        run(*buildah, "add", base, work / "slim", "/etc/dpkg/dpkg.cfg.d/docker")
         run(*buildah, "config", "--env", "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", base)
         run(*buildah, "commit", "--rm", base, "docker.io/library/debian:bookworm-slim")
         flags = ["--isolation=chroot", "--network=host", "--pull-never", "--file=packaging/Dockerfile"]
@@ -86,11 +91,12 @@ class Image:
     def start(self, options: Options) -> Iterator[Container]:
         home = Path(tempfile.mkdtemp(dir=self.work))
         root = self._mount(home, options)
-        variables = [f"{name}={value}" for name, value in {"HOSTNAME": options.host, **options.environment}.items()]
+        host_name = options.host + options.domain
+        variables = [f"{name}={value}" for name, value in {"HOSTNAME": host_name, **options.environment}.items()]
         enter = ["chroot", f"--userspec={options.user}", str(root), "/usr/bin/env", "-i", "-C", self.directory]
         enter += self.environment + variables
         command = ["nsenter", f"--net=/run/netns/{options.host}", "unshare", "--uts", "--pid", "--kill-child"]
-        command += [f"--mount-proc={root}/proc", "sh", "-c", 'hostname "$0" && exec "$@"', options.host, *enter]
+        command += [f"--mount-proc={root}/proc", "sh", "-c", 'hostname "$0" && exec "$@"', host_name, *enter]
         command += options.entrypoint or self.entrypoint
         command += options.command or ([] if options.entrypoint else self.command)
         with (home / "log").open("wb") as log:

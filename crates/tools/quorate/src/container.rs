@@ -6,6 +6,7 @@
 //! Source: the image's `docker-entrypoint.sh`. The generated files are byte-for-byte identical to
 //! that script's.
 
+mod bitnami;
 mod ignored;
 
 pub(crate) use ignored::warn_about_ignored_settings;
@@ -30,6 +31,9 @@ pub(crate) struct Arguments {
     /// Derive ZOO_MY_ID from the host name's suffix, as in a StatefulSet: quorate-0 gets ID 1
     #[arg(long)]
     id_from_hostname: bool,
+    /// With --id-from-hostname: the ID of the host whose name ends in -0
+    #[arg(long, value_name = "N", default_value_t = 1, requires = "id_from_hostname")]
+    first_id: u32,
     /// When started as root, switch to this user if it exists, and make it the owner of the
     /// directories [default: zookeeper, but without any option, a COMMAND that is not part of
     /// Quorate stays root]
@@ -47,6 +51,19 @@ impl Arguments {
         let program = self.command.first().and_then(|it| Path::new(it).file_name()?.to_str());
         let is_ours = program.is_none_or(|name| OWN_PROGRAMS.contains(&name));
         self.user.as_deref().or((is_ours || self.id_from_hostname).then_some("zookeeper"))
+    }
+
+    /// Whether the command is known to run a server with the container's `zoo.cfg`.
+    fn starts_server(&self) -> bool {
+        match self.command.as_slice() {
+            [] => true,
+            // The image's default command.
+            [program, verb] if program == "quorate" => verb == "container",
+            [program, verb] => {
+                Path::new(program).ends_with("zkServer.sh") && verb == "start-foreground"
+            }
+            _ => false,
+        }
     }
 }
 
@@ -83,6 +100,10 @@ pub(crate) fn run(arguments: &Arguments) -> ExitCode {
 fn prepare_container(arguments: &Arguments) -> Result<Command, String> {
     let places = Directories::new(&env_variable);
     change_to_root_if_needed(arguments, &places).map_err(|error| format!("/: {error}"))?;
+    if arguments.starts_server() {
+        // This comes before any change, so that the old image can still use its volume.
+        refuse_bitnami_setup(&places)?;
+    }
     if rustix::process::geteuid().is_root()
         && let Some(user) = arguments.unprivileged_user().and_then(user_named)
         && user.id != 0
@@ -91,9 +112,10 @@ fn prepare_container(arguments: &Arguments) -> Result<Command, String> {
     }
     let config = places.config.join("zoo.cfg");
     write_if_missing(&config, &generate_zoo_cfg(&env_variable))?;
-    let id = match arguments.id_from_hostname {
-        true => server_id_from_host_name(&platform::host_name())?,
-        false => variable_or_default(&env_variable, "ZOO_MY_ID", "1"),
+    let id = if arguments.id_from_hostname {
+        server_id_from_host_name(&platform::host_name(), arguments.first_id)?
+    } else {
+        variable_or_default(&env_variable, "ZOO_MY_ID", "1")
     };
     write_if_missing(&places.data.join("myid"), &format!("{id}\n"))?;
     let Some((program, words)) = arguments.command.split_first() else {
@@ -109,6 +131,22 @@ fn prepare_container(arguments: &Arguments) -> Result<Command, String> {
         command.env("ZOOCFGDIR", places.config);
     }
     Ok(command)
+}
+
+/// Fails if the server would miss the data or the ensemble that it had with Bitnami's image.
+fn refuse_bitnami_setup(places: &Directories) -> Result<(), String> {
+    let generated = places.config.join("zoo.cfg");
+    let existing = named_config().into_iter().chain([generated]).find_map(|it| fs::read(it).ok());
+    let mut refusals = Vec::new();
+    if existing.is_none() {
+        let servers = variable_or_default(&env_variable, "ZOO_SERVERS", "");
+        refusals.extend(bitnami::check_servers(&servers).err());
+    }
+    let zoo_cfg = existing.unwrap_or_else(|| generate_zoo_cfg(&env_variable).into_bytes());
+    if let Some(data) = bitnami::UnusedData::find(&zoo_cfg) {
+        refusals.extend(data.refuse_empty_start().err());
+    }
+    if refusals.is_empty() { Ok(()) } else { Err(refusals.join("\n")) }
 }
 
 /// The image of Quorate 1.0 starts in `/`. This keeps the meaning of paths that rely on that: with
@@ -144,14 +182,17 @@ fn is_zookeeper_home(dir: &Path) -> bool {
     dir.to_str().is_some_and(|dir| dir.starts_with("/apache-zookeeper-") && dir.ends_with("-bin"))
 }
 
-/// The file that `ZOOCFGDIR` and `ZOOCFG` name, or else the generated one. The image always sets
-/// `ZOOCFGDIR`, so its default must not override `ZOO_CONF_DIR`.
-fn selected_config(generated: PathBuf) -> PathBuf {
+/// The file that `ZOOCFGDIR` and `ZOOCFG` name. The image always sets `ZOOCFGDIR`, so its default
+/// must not override `ZOO_CONF_DIR`.
+fn named_config() -> Option<PathBuf> {
     let dir = variable_or_default(&env_variable, "ZOOCFGDIR", CONFIG_DIR);
     let named = Path::new(&dir).join(variable_or_default(&env_variable, "ZOOCFG", "zoo.cfg"));
-    if named == Path::new(CONFIG_DIR).join("zoo.cfg") {
-        return generated;
-    }
+    if named == Path::new(CONFIG_DIR).join("zoo.cfg") { None } else { Some(named) }
+}
+
+/// The [named file](named_config) if it exists, or else the generated one.
+fn selected_config(generated: PathBuf) -> PathBuf {
+    let Some(named) = named_config() else { return generated };
     if !named.exists() {
         eprintln!("warning: {} does not exist; using {}", named.display(), generated.display());
         return generated;
@@ -216,11 +257,17 @@ const DEFAULT_SETTINGS: [(&str, &str, &str); 10] = [
     ("admin.enableServer", "ZOO_ADMINSERVER_ENABLED", "true"),
 ];
 
-/// Derives the server ID from the name of a StatefulSet pod: its ordinal plus 1.
-fn server_id_from_host_name(name: &str) -> Result<String, String> {
-    let number = name.rsplit_once('-').and_then(|(_, number)| number.parse::<u32>().ok());
-    let number = number.ok_or_else(|| format!("{name}: this host's name does not end in -N"))?;
-    Ok((u64::from(number) + 1).to_string())
+/// Derives the server ID from the name of a StatefulSet pod: its ordinal plus `first_id`.
+fn server_id_from_host_name(name: &str, first_id: u32) -> Result<String, String> {
+    // With `setHostnameAsFQDN`, the pod's name is only the first label.
+    let label = name.split_once('.').map_or(name, |(label, _)| label);
+    let ordinal = ordinal_of(label).or_else(|| ordinal_of(name));
+    let ordinal = ordinal.ok_or_else(|| format!("{name}: this host's name does not end in -N"))?;
+    Ok((u64::from(ordinal) + u64::from(first_id)).to_string())
+}
+
+fn ordinal_of(name: &str) -> Option<u32> {
+    name.rsplit_once('-')?.1.parse().ok()
 }
 
 fn write_if_missing(path: &Path, text: &str) -> Result<(), String> {
@@ -318,11 +365,19 @@ mod tests {
     }
 
     #[test]
-    fn pods_count_from_one() {
-        assert_eq!(server_id_from_host_name("quorate-0"), Ok("1".to_owned()));
-        assert_eq!(server_id_from_host_name("zk-east-11"), Ok("12".to_owned()));
-        for other in ["quorate", "quorate-x", "-"] {
-            assert!(server_id_from_host_name(other).is_err(), "{other}");
+    fn pods_count_from_the_first_id() {
+        for (name, first_id, id) in [
+            ("quorate-0", 1, "1"),
+            ("zk-east-11", 1, "12"),
+            ("zk-2", 10, "12"),
+            ("zk-2.zk-peers.team-7.svc.cluster.local", 1, "3"),
+            ("zk-2.zk-peers.apps.svc.site-7", 1, "3"),
+            ("east.zk-2", 1, "3"),
+        ] {
+            assert_eq!(server_id_from_host_name(name, first_id), Ok(id.to_owned()), "{name}");
+        }
+        for other in ["quorate", "quorate-x", "-", "zk.team-7.svc"] {
+            assert!(server_id_from_host_name(other, 1).is_err(), "{other}");
         }
     }
 

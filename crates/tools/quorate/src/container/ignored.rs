@@ -1,11 +1,10 @@
 //! Warnings about a container's variables and files that look like settings, but have no effect.
 //!
-//! The server itself warns about keys of `zoo.cfg`, system properties, Java agents and JMX.
+//! The server itself warns about keys of `zoo.cfg`, system properties, Java agents, JMX and a
+//! closed admin port.
 
-use super::{DEFAULT_SETTINGS, EnvLookup, is_zookeeper_home};
-use crate::config_sources::{
-    env_variable, load_with_script_flags, read_start_scripts, resolve_config,
-};
+use super::{DEFAULT_SETTINGS, EnvLookup, bitnami, is_zookeeper_home};
+use crate::config_sources::{env_variable, read_start_scripts};
 use std::path::{Path, PathBuf};
 
 /// Prints the warnings for a server with this `zoo.cfg`, whose start scripts are in `config_dir`.
@@ -23,20 +22,13 @@ pub(crate) fn warn_about_ignored_settings(file: &Path, config_dir: &Path) {
     for (what, hint) in java_settings(&variable).into_iter().chain(foreign).chain(files) {
         eprintln!("warning: Quorate ignores {what}: {hint}");
     }
-    if is_admin_server_unset(file, config_dir) == Ok(true) {
+    if let Some(dir) = bitnami::ignored_directory(&std::fs::read(file).unwrap_or_default()) {
         eprintln!(
-            "warning: port 8080 is closed, unlike in the official image: set admin.enableServer \
-             to true or false in {}",
-            file.display()
+            "warning: Quorate ignores {}, because dataDir is elsewhere: see \
+             docs/operating/bitnami.md",
+            dir.display()
         );
     }
-}
-
-/// Whether the admin server is off only by default. Any `admin.*` key would then enable it.
-fn is_admin_server_unset(file: &Path, config_dir: &Path) -> Result<bool, String> {
-    let sources = || load_with_script_flags(file, Some(config_dir));
-    let has_admin = |sources| resolve_config(sources).map(|it| it.config.web.admin.is_some());
-    Ok(!has_admin(sources()?)? && has_admin(sources()?.option("admin.serverPort", "8080"))?)
 }
 
 /// The settings that only a JVM could apply, each with a hint.
