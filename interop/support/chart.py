@@ -29,6 +29,18 @@ FROM_PARENTS = {
 Values = Mapping[str, object]
 
 
+def bitnami_fields(*claims: str) -> dict[str, object]:
+    """The immutable fields of the StatefulSet in the release `zk` of Bitnami's ZooKeeper chart 13."""
+    labels = {"name": "zookeeper", "instance": "zk", "component": "zookeeper"}
+    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "8Gi"}}}
+    return {
+        "serviceName": "zk-zookeeper-headless",
+        "podManagementPolicy": "Parallel",
+        "selector": {"matchLabels": {f"app.kubernetes.io/{key}": value for key, value in labels.items()}},
+        "volumeClaimTemplates": [{"metadata": {"name": name}, "spec": claim} for name in claims],
+    }
+
+
 @dataclasses.dataclass(frozen=True)
 class Json:
     """A part of a rendered object."""

@@ -12,6 +12,9 @@ imagePullSecrets: []
 # The names of the volumes depend on these two, so do not change them after the installation.
 nameOverride: ""
 fullnameOverride: ""
+# Takes over a release of Bitnami's ZooKeeper chart with its volumes, and must then stay set. See
+# docs/operating/bitnami.md.
+fromBitnami: false
 # Labels for all objects and pods.
 commonLabels: {}
 

@@ -25,14 +25,12 @@ jaas: {{ quote . }}
 
 {{- define "quorate.zooCfg" -}}
 {{- $values := .Values }}
-{{- $name := include "quorate.name" . }}
-{{- $headless := include "quorate.headlessName" . }}
 {{- $ports := include "quorate.clientPorts" . | fromYaml }}
 {{- $hasToken := not (empty $values.tokenSecret) }}
 {{- $keys := dict
   "engine" $values.engine
   "dataDir" "/data"
-  "dataLogDir" "/data/log"
+  "dataLogDir" (include "quorate.dataLogDir" .)
   "tickTime" 2000
   "initLimit" 10
   "syncLimit" 5
@@ -67,11 +65,12 @@ jaas: {{ quote . }}
 {{- $servers := int ($values.servers | default (include "quorate.replicas" .)) }}
 {{- if lt $servers (int (include "quorate.replicas" .)) }}{{ fail "servers must be 0, or at least replicas" }}{{ end }}
 {{- range $pod := until $servers }}
-  {{- $host := printf "%s-%d.%s.%s.svc.%s" $name $pod $headless $.Release.Namespace $values.clusterDomain }}
+  {{- $host := include "quorate.podHost" (list $ $pod) }}
   {{- $role := lt $pod (int ($values.voters | default $servers)) | ternary "" ":observer" }}
-  {{- $_ := set $keys (printf "server.%d" (add1 $pod)) (printf "%s:2888:3888%s" $host $role) }}
+  {{- $_ := set $keys (printf "server.%d" (add $pod (include "quorate.firstId" $))) (printf "%s:2888:3888%s" $host $role) }}
 {{- end }}
 {{- with $values.bootstrap }}{{ $_ := set $keys "quorate.bootstrap" . }}{{ end }}
+{{- range $key, $value := include "quorate.bitnamiConfig" . | fromJson }}{{ $_ := set $keys $key $value }}{{ end }}
 {{- range $key, $value := $values.config }}{{ $_ := set $keys $key $value }}{{ end }}
 {{- range $key, $value := $keys }}
 {{- /* Helm reads numbers as floats, and would print 1000000 as 1e+06. */}}

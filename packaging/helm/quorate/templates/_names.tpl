@@ -1,7 +1,9 @@
 {{/* Names and labels. In a dependency with an alias, .Chart.Name is that alias. */}}
 
 {{- define "quorate.appName" -}}
-{{- .Values.nameOverride | default .Chart.Name }}
+{{- $name := .Chart.Name }}
+{{- if and .Values.fromBitnami (eq $name "quorate") }}{{ $name = "zookeeper" }}{{ end }}
+{{- .Values.nameOverride | default $name }}
 {{- end }}
 
 {{- define "quorate.untruncatedName" -}}
@@ -27,6 +29,7 @@ an installed release keeps its choice. No release of chart 1.0 has `enabled` or 
 {{- define "quorate.isZooKeeperSubchart" -}}
 {{- $is := and (contains "/charts/" .Template.BasePath) (or .Values.enabled .Values.replicaCount) }}
 {{- with include "quorate.installed" . | fromJson }}{{ $is = hasSuffix "-headless" .serviceName }}{{ end }}
+{{- if .Values.fromBitnami }}{{ $is = true }}{{ end }}
 {{- if hasKey .Values "zookeeperSubchart" }}{{ $is = .Values.zookeeperSubchart }}{{ end }}
 {{- if $is }}true{{ end }}
 {{- end }}
@@ -34,6 +37,13 @@ an installed release keeps its choice. No release of chart 1.0 has `enabled` or 
 {{/* Pods have DNS names only below the StatefulSet's own Service, so a second one would not help. */}}
 {{- define "quorate.headlessName" -}}
 {{ include "quorate.name" . }}-{{ if include "quorate.isZooKeeperSubchart" . }}headless{{ else }}peers{{ end }}
+{{- end }}
+
+{{/* Takes a list of the context and a pod's ordinal. */}}
+{{- define "quorate.podHost" -}}
+{{- $top := first . }}
+{{- $domain := printf "%s.%s.svc.%s" (include "quorate.headlessName" $top) $top.Release.Namespace $top.Values.clusterDomain }}
+{{- include "quorate.name" $top }}-{{ last . }}.{{ $domain }}
 {{- end }}
 
 {{/* The Prometheus job. A parent chart can have several ensembles in its release. */}}
@@ -51,6 +61,9 @@ quorate/{{ .Release.Namespace }}/{{ .Release.Name }}
 {{- define "quorate.selector" -}}
 app.kubernetes.io/name: {{ include "quorate.appName" . | quote }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- if .Values.fromBitnami }}
+app.kubernetes.io/component: zookeeper
+{{- end }}
 {{- end }}
 
 {{- define "quorate.standardLabels" -}}

@@ -1,7 +1,12 @@
 {{/* Settings that have several sources, and the checks that the schema cannot express. */}}
 
 {{- define "quorate.replicas" -}}
-{{- coalesce .Values.replicas .Values.replicaCount 3 | int }}
+{{- coalesce .Values.replicas .Values.replicaCount (.Values.fromBitnami | default false | ternary 1 3) | int }}
+{{- end }}
+
+{{/* The server ID of pod 0. */}}
+{{- define "quorate.firstId" -}}
+{{- if hasKey .Values "minServerId" }}{{ int .Values.minServerId }}{{ else }}1{{ end }}
 {{- end }}
 
 {{/* The global values that change the image, the user or the volumes. See quorate.warnings. */}}
@@ -20,22 +25,54 @@
 
 {{- define "quorate.pullSecrets" -}}
 {{- $secrets := list }}
-{{- range concat (.Values.imagePullSecrets | default list) ((.Values.global).imagePullSecrets | default list) }}
+{{- $own := concat (.Values.imagePullSecrets | default list) (.Values.image.pullSecrets | default list) }}
+{{- range concat $own ((.Values.global).imagePullSecrets | default list) }}
   {{- $secrets = append $secrets (kindIs "string" . | ternary (dict "name" .) .) }}
 {{- end }}
 {{- uniq $secrets | toJson }}
 {{- end }}
 
-{{- define "quorate.claim" -}}
-{{- $global := include "quorate.global" . | fromJson }}
-{{- $persistence := .Values.persistence | default dict -}}
-accessModes: {{ $persistence.accessModes | default (list "ReadWriteOnce") | toJson }}
-{{- with coalesce .Values.storage.className $persistence.storageClass $global.storageClass $global.defaultStorageClass }}
-storageClassName: {{ eq . "-" | ternary "" . | quote }}
+{{/* Empty if the data ends with the pods. */}}
+{{- define "quorate.isPersistent" -}}
+{{- if dig "enabled" true (.Values.persistence | default dict) }}true{{ end }}
 {{- end }}
-resources:
-  requests:
-    storage: {{ coalesce .Values.storage.size $persistence.size "10Gi" }}
+
+{{- define "quorate.volumeNames" -}}
+["data"{{ if .Values.dataLogDir }}, "data-log"{{ end }}]
+{{- end }}
+
+{{- define "quorate.dataLogDir" -}}
+{{- if .Values.dataLogDir }}/datalog{{ else if .Values.fromBitnami }}/data{{ else }}/data/log{{ end }}
+{{- end }}
+
+{{/* The StatefulSet's volumeClaimTemplates. */}}
+{{- define "quorate.claims" -}}
+{{- $global := include "quorate.global" . | fromJson }}
+{{- $persistence := .Values.persistence | default dict }}
+{{- $sizes := dict
+  "data" (coalesce .Values.storage.size $persistence.size (.Values.fromBitnami | default false | ternary "8Gi" "10Gi"))
+  "data-log" (($persistence.dataLogDir).size | default "8Gi")
+}}
+{{- if include "quorate.isPersistent" . }}
+{{- range include "quorate.volumeNames" . | fromJsonArray }}
+- metadata:
+    name: {{ . }}
+    {{- with $persistence.annotations }}
+    annotations: {{ toJson . }}
+    {{- end }}
+    {{- with $persistence.labels }}
+    labels: {{ toJson . }}
+    {{- end }}
+  spec:
+    accessModes: {{ $persistence.accessModes | default (list "ReadWriteOnce") | toJson }}
+    {{- with coalesce $.Values.storage.className $persistence.storageClass $global.storageClass $global.defaultStorageClass }}
+    storageClassName: {{ eq . "-" | ternary "" . | quote }}
+    {{- end }}
+    resources:
+      requests:
+        storage: {{ get $sizes . }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{/* The bytes of a Kubernetes quantity, such as 1.5Gi or 3e9. */}}
@@ -58,8 +95,8 @@ lack of one, because their data may not fit into the default.
 {{- $isSized := or ($resources.limits).memory (pick .Values.config "quorate.memoryBudget" "quorate.maxTreeBytes") }}
 {{- if and $limit (not $isSized) }}
   {{- $request := ($resources.requests).memory | default 0 }}
-  {{- if gt (include "quorate.bytes" $request | int64) (include "quorate.bytes" $limit | int64) }}
-    {{- $limit = $request }}
+  {{- range list $request (printf "%dMi" (int .Values.heapSize)) }}
+    {{- if gt (include "quorate.bytes" . | int64) (include "quorate.bytes" $limit | int64) }}{{ $limit = . }}{{ end }}
   {{- end }}
   {{- $_ := set $resources "limits" (set ($resources.limits | default dict) "memory" $limit) }}
   {{- /* Kubernetes would otherwise request the whole limit. */}}
@@ -73,6 +110,12 @@ lack of one, because their data may not fit into the default.
 {{- $limits := (include "quorate.serverResources" . | fromJson).limits }}
 {{- if not (or ($limits).memory (hasKey .Values.config "quorate.memoryBudget")) }}
 WARNING: the servers may use all memory of their nodes. Set resources.limits.memory.
+{{- end }}
+{{- if not (include "quorate.isPersistent" .) }}
+WARNING: persistence.enabled is false, so the data is lost when the pods are deleted.
+{{- end }}
+{{- with include "quorate.ignoredValues" . }}
+WARNING: these values have no effect on the servers: {{ . }}
 {{- end }}
 {{- if not (include "quorate.isZooKeeperSubchart" .) }}
 {{- range list "imageRegistry" "storageClass" "defaultStorageClass" "compatibility" }}
@@ -98,8 +141,15 @@ WARNING: global.{{ . }} has no effect on a release that was installed without zo
 }}
   {{- if compact $pair | toStrings | uniq | rest }}{{ fail (printf "%s differ: set only one" $names) }}{{ end }}
 {{- end }}
-{{- if ne ($values.resourcesPreset | default "none") "none" }}
-  {{- fail "resourcesPreset is not supported: set it to none, and use resources" }}
+{{- include "quorate.validateBitnamiValues" . }}
+{{- if and (not (include "quorate.isPersistent" .)) (or $values.maintenance ($values.backup).schedule) }}
+  {{- fail "maintenance and backup.schedule need persistence.enabled" }}
+{{- end }}
+{{- /* Without its transaction log, a server would start from an old snapshot. */}}
+{{- if and $values.fromBitnami (not $values.dataLogDir) }}
+  {{- if lookup "v1" "PersistentVolumeClaim" .Release.Namespace (printf "data-log-%s-0" $name) }}
+    {{- fail (printf "the claim data-log-%s-0 has a transaction log: set dataLogDir, as for Bitnami's chart" $name) }}
+  {{- end }}
 {{- end }}
 {{- range $label, $_ := include "quorate.standardLabels" . | fromYaml }}
   {{- range list "commonLabels" "podLabels" }}
@@ -114,10 +164,19 @@ WARNING: global.{{ . }} has no effect on a release that was installed without zo
 {{- end }}
 {{- /* Kubernetes would refuse the StatefulSet, but only after Helm has changed the Services and zoo.cfg. */}}
 {{- with include "quorate.installed" . | fromJson }}
-  {{- if ne (toJson .selector.matchLabels) (include "quorate.selector" $ | fromYaml | toJson) }}
+  {{- $hasBitnamiSelector := eq (get .selector.matchLabels "app.kubernetes.io/component") "zookeeper" }}
+  {{- if and $hasBitnamiSelector (not $values.fromBitnami) }}
+    {{- fail (printf "the StatefulSet %s is from Bitnami's chart: to keep its data, set fromBitnami=true" $name) }}
+  {{- else if and $values.fromBitnami (not $hasBitnamiSelector) }}
+    {{- fail (printf "the StatefulSet %s is not from Bitnami's chart. If its volumes are, first delete the StatefulSet" $name) }}
+  {{- else if ne (toJson .selector.matchLabels) (include "quorate.selector" $ | fromYaml | toJson) }}
     {{- fail (printf "the StatefulSet %s is from another chart, or has another nameOverride" $name) }}
   {{- else if ne .serviceName (include "quorate.headlessName" $) }}
     {{- fail "zookeeperSubchart cannot change after the installation" }}
+  {{- else if and $hasBitnamiSelector (ne (first .template.spec.containers).name "quorate") }}
+    {{- include "quorate.validateTakeover" $ }}
+  {{- else if ne (len (.volumeClaimTemplates | default list)) (len (include "quorate.claims" $ | fromYamlArray)) }}
+    {{- fail "persistence.enabled and dataLogDir cannot change after the installation" }}
   {{- end }}
 {{- end }}
 {{- end }}

@@ -37,7 +37,7 @@ spec:
               {{- include "quorate.container" . | nindent 14 }}
               resources: {{ $backup.resources | default dict | toJson }}
               volumeMounts:
-                - {name: data, mountPath: /data, readOnly: true}
+                - { {{- include "quorate.dataMount" . }}, readOnly: true}
                 - {name: backups, mountPath: /backups}
           volumes:
             - name: data

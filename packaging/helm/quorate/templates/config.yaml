@@ -8,7 +8,8 @@ data:
     {{- include "quorate.zooCfg" . | trim | nindent 4 }}
     {{- /* This line is not part of the pods' checksum: a member that has data need not restart for it. */}}
     {{- if not (or .Values.bootstrap (hasKey .Values.config "quorate.bootstrap")) }}
-    {{- if .Release.IsUpgrade }}
+    {{- /* Without volumes, the pods must be able to start again after all of them were gone. */}}
+    {{- if and .Release.IsUpgrade (include "quorate.isPersistent" .) }}
     quorate.bootstrap=never
     {{- else if gt (int .Values.servers) (int (include "quorate.replicas" .)) }}
     quorate.bootstrap=quorum

@@ -13,7 +13,7 @@ spec:
   # `sleep` ignores SIGTERM as the first process of a container.
   terminationGracePeriodSeconds: 1
   containers:
-    - args: [--id-from-hostname, sleep, infinity]
+    - args: [{{ include "quorate.idOptions" $ }}, sleep, infinity]
       resources: {{ toJson $.Values.resources }}
       {{- include "quorate.memberContainer" $ | nindent 6 }}
         {{- if $hasBackups }}
@@ -21,8 +21,10 @@ spec:
         {{- end }}
   volumes:
     {{- include "quorate.memberVolumes" $ | nindent 4 }}
-    - name: data
-      persistentVolumeClaim: {claimName: data-{{ $name }}-{{ $pod }}}
+    {{- range include "quorate.volumeNames" $ | fromJsonArray }}
+    - name: {{ . }}
+      persistentVolumeClaim: {claimName: {{ . }}-{{ $name }}-{{ $pod }}}
+    {{- end }}
     {{- if $hasBackups }}
     - name: backups
       persistentVolumeClaim: {claimName: {{ quote $backup.claimName }}}

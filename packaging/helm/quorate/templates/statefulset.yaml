@@ -47,7 +47,7 @@ spec:
                   matchLabels: {{- include "quorate.selector" . | nindent 20 }}
         {{- end }}
       containers:
-        - args: [--id-from-hostname]
+        - args: [{{ include "quorate.idOptions" . }}]
           resources: {{ include "quorate.serverResources" . }}
           {{- include "quorate.memberContainer" . | nindent 10 }}
           ports:
@@ -78,7 +78,11 @@ spec:
             periodSeconds: 10
             failureThreshold: 6
       volumes: {{- include "quorate.memberVolumes" . | nindent 8 }}
-  volumeClaimTemplates:
-    - metadata:
-        name: data
-      spec: {{- include "quorate.claim" . | nindent 8 }}
+  {{- if include "quorate.isPersistent" . }}
+  volumeClaimTemplates: {{- include "quorate.claims" . | trim | nindent 4 }}
+  {{- else }}
+        {{- range include "quorate.volumeNames" . | fromJsonArray }}
+        - name: {{ . }}
+          emptyDir: {}
+        {{- end }}
+  {{- end }}
