@@ -1,7 +1,7 @@
 //! Tests of clients that connect with TLS, and of how the ports treat other clients.
 
 use super::certificates::TestCa;
-use super::client::{Client, word};
+use super::client::{Client, get, set, word};
 use super::{TestServer, config, options};
 use crate::Server;
 use four_letter_words::ServerDataSource;
@@ -63,6 +63,79 @@ fn clients_are_served_by_tls_beside_plain_text() {
     let port = secure_address(&server).port();
     assert!(conf.contains(&format!("secureClientPort={port}\n")), "{conf}");
     assert_eq!(word(server.address, b"cons").lines().filter(|l| l.contains("sid=")).count(), 2);
+}
+
+/// The plaintext of the next TLS record.
+fn read_record(client: &mut TlsClient) -> Vec<u8> {
+    let StreamOwned { conn: session, sock: socket } = &mut client.stream;
+    let mut record = vec![0; 5];
+    socket.read_exact(&mut record).unwrap();
+    let length = u16::from_be_bytes([record[3], record[4]]);
+    socket.take(length.into()).read_to_end(&mut record).unwrap();
+    let mut unread = &record[..];
+    while !unread.is_empty() {
+        session.read_tls(&mut unread).unwrap();
+    }
+    let mut plain = vec![0; session.process_new_packets().unwrap().plaintext_bytes_to_read()];
+    session.reader().read_exact(&mut plain).unwrap();
+    plain
+}
+
+/// Reads the records of one packet, and fails if the last one has bytes of the next packet.
+fn read_packet_in_own_records(client: &mut TlsClient) -> Vec<u8> {
+    let mut packet = read_record(client);
+    let size = 4 + u32::from_be_bytes(*packet.first_chunk().unwrap()) as usize;
+    while packet.len() < size {
+        packet.extend(read_record(client));
+    }
+    assert_eq!(packet.len(), size, "a record holds bytes of two packets");
+    packet
+}
+
+#[test]
+fn a_watch_event_and_a_reply_do_not_share_a_tls_record() {
+    let authority = TestCa::new();
+    let server = start(&authority, &[SECOND_PORT]);
+    let mut client = open(secure_address(&server), authority.options("client"));
+    assert_eq!(client.create("/a", b""), 0);
+    client.get("/a", true).unwrap();
+    let xid = client.send(OpCode::SetData, |out| set("/a", b"new").encode(out));
+    assert!(read_packet_in_own_records(&mut client).ends_with(b"/a"));
+    assert_eq!(read_packet_in_own_records(&mut client)[4..8], xid.to_be_bytes());
+}
+
+#[test]
+fn pipelined_replies_of_any_size_do_not_share_a_tls_record() {
+    let authority = TestCa::new();
+    let server = start(&authority, &[SECOND_PORT]);
+    let mut client = open(secure_address(&server), authority.options("client"));
+    // A reply has 92 bytes beside the data, so these include one that fills a record exactly.
+    let sizes = [0, 100, 16_291, 16_292, 16_293, 70_000, 3, 900_000];
+    for size in sizes {
+        assert_eq!(client.create(&format!("/{size}"), &vec![7; size]), 0);
+    }
+    // The replies are more than the sockets hold, so the server also has to continue writes.
+    let mut expected = Vec::new();
+    for size in sizes.repeat(20) {
+        let xid = client.send(OpCode::GetData, |out| get(&format!("/{size}"), false).encode(out));
+        expected.push((xid, size));
+    }
+    for (xid, size) in expected {
+        let packet = read_packet_in_own_records(&mut client);
+        assert_eq!(packet[4..8], xid.to_be_bytes());
+        assert_eq!(packet.len(), 92 + size);
+    }
+}
+
+#[test]
+fn a_four_letter_word_is_answered_over_tls() {
+    let authority = TestCa::new();
+    let server = start(&authority, &[SECOND_PORT]);
+    for (word, end) in [(b"ruok", "imok"), (b"isro", "rw"), (b"mntr", "\n")] {
+        let mut client = dial(secure_address(&server), authority.options("client"));
+        client.stream.write_all(word).unwrap();
+        assert!(String::from_utf8(client.rest()).unwrap().ends_with(end));
+    }
 }
 
 #[test]

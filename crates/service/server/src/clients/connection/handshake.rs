@@ -10,6 +10,7 @@
 
 use super::ConnectionTask;
 use super::stream::ClientStream;
+use super::tls_stream::TlsClientStream;
 use crate::process::sync::lock;
 use crate::service::SharedServerState;
 use crate::state::handshakes::TlsHandshakePool;
@@ -125,8 +126,8 @@ async fn run_handshake(
         Ok(stream) => {
             // The worker creates the task, so that the task uses that worker's memory.
             worker.spawn(async move {
-                let subject = certificate_subject(&stream);
-                if let Some(task) = waiting.into_task(stream) {
+                let subject = stream.certificate_subject();
+                if let Some(task) = waiting.into_task(ClientStream::Tls(Box::new(stream))) {
                     task.entry.lock().is_at_secure_port = mode == TlsMode::Tls;
                     task.with_x509_identity(subject).await;
                 }
@@ -145,7 +146,7 @@ async fn accept_tls(
     tls: &tls::Server,
     stream: TcpStream,
     remote: SocketAddr,
-) -> io::Result<ClientStream> {
+) -> io::Result<TlsClientStream> {
     if !tls::detect(&stream).await? {
         let mut word = [0; 4];
         if stream.peek(&mut word).await? == 0 {
@@ -156,14 +157,7 @@ async fn accept_tls(
         }
         return Err(io::Error::new(io::ErrorKind::InvalidData, "the client sent plaintext"));
     }
-    Ok(ClientStream::Tls(Box::new(tls.accept(stream, remote.ip()).await?)))
-}
-
-/// The subject of the client's certificate.
-fn certificate_subject(stream: &ClientStream) -> Option<String> {
-    let ClientStream::Tls(stream) = stream else { return None };
-    let (_, session) = stream.get_ref();
-    tls::subject(session.peer_certificates()?.first()?)
+    Ok(TlsClientStream::new(tls.accept(stream, remote.ip()).await?))
 }
 
 /// The handshake timeout, as in ZooKeeper.

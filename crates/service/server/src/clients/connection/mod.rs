@@ -23,6 +23,7 @@ mod reader_tests;
 mod resources;
 mod send;
 mod stream;
+mod tls_stream;
 mod wrong_protocol;
 
 pub(crate) use handshake::{begin_handshake, detect_tls};
