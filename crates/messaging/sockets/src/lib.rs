@@ -12,7 +12,7 @@ mod control;
 mod wait_notice;
 
 #[cfg(unix)]
-pub use control::{CONTROL_SOCKET, at_control_socket};
+pub use control::{CONTROL_SOCKET, ControlListener, connect_to_control_socket};
 pub use wait_notice::with_wait_notice;
 
 use socket2::{Domain, Socket, TcpKeepalive, Type};

@@ -15,7 +15,7 @@ mod full_disk;
 
 use crate::settings::start_error::StartError;
 
-use crate::admin::control::{ConfigLoader, ControlSocket, LocalCommand};
+use crate::admin::control::{ConfigLoader, LocalCommand, NO_CONTROL_SOCKET, start_control_thread};
 use crate::admin::handle::ServerHandle;
 use crate::clients::threads;
 use crate::driver::commit_queue::JournalCommitQueue;
@@ -80,7 +80,7 @@ pub struct Server {
     slow_disk_driver: JoinHandle<()>,
     disk_monitors: Vec<PeriodicThread>,
     monitors: Vec<PeriodicThread>,
-    control: Option<ControlSocket>,
+    control: Option<PeriodicThread>,
     locks: Vec<DirLock>,
 }
 
@@ -167,8 +167,9 @@ impl Server {
     /// Lets local commands reach the server. A server also runs on a file
     /// system that has no sockets, so a failure is only logged.
     pub fn open_control_socket(&mut self, loader: ConfigLoader, run_command: LocalCommand) {
-        match ControlSocket::open(self.handle(), self.runtimes[0].handle(), (loader, run_command)) {
-            Ok(socket) => self.control = Some(socket),
+        let runtime = self.runtimes[0].handle().clone();
+        match start_control_thread(self.handle(), runtime, (loader, run_command)) {
+            Ok(thread) => self.control = Some(thread),
             Err(error) => tracing::warn!(%error, "{NO_CONTROL_SOCKET}"),
         }
     }
@@ -459,8 +460,6 @@ fn worker_count(asked: usize) -> usize {
     std::thread::available_parallelism().map_or(1, |processors| (processors.get() - 1).max(1))
 }
 
-const NO_CONTROL_SOCKET: &str = "cannot create a socket in dataDir: `quorate backup --local` and \
-                                 `quorate ensemble reload` will not work";
 const UNSYNCED_NAMES: &str = "this file system cannot sync directories: a power failure may lose \
                               new files, including acknowledged writes";
 /// How long a shutdown waits for clients to read their replies.

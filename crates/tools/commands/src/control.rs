@@ -16,8 +16,7 @@ impl ControlConnection {
     /// # Errors
     /// If no server runs there, or this user may not use it.
     pub fn open(data_dir: &Path, otherwise: &str) -> Result<ControlConnection> {
-        let stream = sockets::at_control_socket(data_dir, |path| UnixStream::connect(path));
-        let stream = stream.map_err(|error| {
+        let stream = sockets::connect_to_control_socket(data_dir).map_err(|error| {
             let path = data_dir.join(sockets::CONTROL_SOCKET);
             if error.kind() == ErrorKind::PermissionDenied {
                 return anyhow!("{}: {error}: {WRONG_USER}", path.display());

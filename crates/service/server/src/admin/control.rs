@@ -13,12 +13,11 @@
 
 use crate::admin::handle::{STOPPED_MESSAGE, ServerHandle};
 use crate::jobs::{backup, reload};
+use crate::process::periodic::PeriodicThread;
 use config::Config;
-use std::fs::{self, Permissions};
+use sockets::ControlListener;
 use std::io::{self, BufRead, BufReader, Read, Write};
-use std::os::unix::fs::PermissionsExt;
-use std::os::unix::net::{UnixListener, UnixStream};
-use std::path::PathBuf;
+use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -29,58 +28,48 @@ pub type ConfigLoader = Arc<dyn Fn() -> Result<Config, String> + Send + Sync>;
 /// Runs an operator's command that the binary defines. The request and the result are one line each.
 pub type LocalCommand = fn(&ServerHandle, &str) -> Result<String, String>;
 
-/// The socket's file, which is removed on drop.
-pub(crate) struct ControlSocket(PathBuf);
-
-impl ControlSocket {
-    /// Serves requests until the runtime ends. The caller must hold the directory's lock.
-    pub(crate) fn open(
-        server: ServerHandle,
-        runtime: &Handle,
-        handlers: (ConfigLoader, LocalCommand),
-    ) -> io::Result<ControlSocket> {
-        let state = server.0.upgrade().ok_or(io::ErrorKind::NotConnected)?;
-        backup::load_last_backup(&state);
-        let dir = &state.settings.config.storage.data_dir;
-        let socket = ControlSocket(dir.join(sockets::CONTROL_SOCKET));
-        let _ = fs::remove_file(&socket.0); // a killed process leaves it behind
-        let listener = sockets::at_control_socket(dir, |path| UnixListener::bind(path))?;
-        fs::set_permissions(&socket.0, Permissions::from_mode(0o600))?;
-        listener.set_nonblocking(true)?;
-        let _context = runtime.enter();
-        runtime.spawn(accept(tokio::net::UnixListener::from_std(listener)?, server, handlers));
-        Ok(socket)
-    }
+/// Serves requests until the thread is dropped. The caller must hold the directory's lock.
+pub(crate) fn start_control_thread(
+    server: ServerHandle,
+    runtime: Handle,
+    handlers: (ConfigLoader, LocalCommand),
+) -> io::Result<PeriodicThread> {
+    let state = server.0.upgrade().ok_or(io::ErrorKind::NotConnected)?;
+    backup::load_last_backup(&state);
+    let mut listener = ControlListener::create(&state.settings.config.storage.data_dir)?;
+    let start_serving = move |stream| {
+        runtime.spawn(serve_if_permitted(stream, server.clone(), handlers.clone()));
+    };
+    let mut has_failed = false;
+    let accept = move || {
+        let result = listener.accept_waiting(&start_serving);
+        if !has_failed && let Err(error) = &result {
+            tracing::warn!(%error, "{NO_CONTROL_SOCKET}");
+        }
+        has_failed = result.is_err();
+    };
+    PeriodicThread::start("control", ControlListener::CHECK_PERIOD, Box::new(accept))
 }
 
-impl Drop for ControlSocket {
-    fn drop(&mut self) {
-        let _ = fs::remove_file(&self.0); // the next start removes it otherwise
-    }
-}
-
-async fn accept(
-    listener: tokio::net::UnixListener,
+async fn serve_if_permitted(
+    stream: UnixStream,
     server: ServerHandle,
     handlers: (ConfigLoader, LocalCommand),
-) {
-    let users = [0, rustix::process::geteuid().as_raw()];
-    loop {
-        let Ok((stream, _)) = listener.accept().await else {
-            tokio::time::sleep(ACCEPT_RETRY).await;
-            continue;
-        };
-        // The file's mode is not enough: it is set after the bind, and Kubernetes may widen it.
-        if stream.peer_cred().is_ok_and(|peer| users.contains(&peer.uid())) {
-            let (server, handlers) = (server.clone(), handlers.clone());
-            tokio::task::spawn_blocking(move || {
-                if let Err(error) = stream.into_std().and_then(|it| serve(&it, &server, &handlers))
-                {
-                    tracing::info!(%error, "a command has left the control socket");
-                }
-            });
-        }
+) -> io::Result<()> {
+    stream.set_nonblocking(true)?;
+    let stream = tokio::net::UnixStream::from_std(stream)?;
+    // The file's mode is not enough: it is set after the bind, and Kubernetes may widen it.
+    let user = stream.peer_cred()?.uid();
+    if user != 0 && user != rustix::process::geteuid().as_raw() {
+        return Ok(());
     }
+    let stream = stream.into_std()?;
+    tokio::task::spawn_blocking(move || {
+        if let Err(error) = serve(&stream, &server, &handlers) {
+            tracing::info!(%error, "a command has left the control socket");
+        }
+    });
+    Ok(())
 }
 
 fn serve(
@@ -130,8 +119,8 @@ fn serve(
     }
 }
 
+pub(crate) const NO_CONTROL_SOCKET: &str = "cannot create a socket in dataDir: `quorate backup \
+                                            --local` and `quorate ensemble reload` will not work";
 const REQUEST_BYTES_MAX: u64 = 8 << 10;
 /// Enough to compress and verify a large backup.
 const IDLE_MAX: Duration = Duration::from_secs(3600);
-/// The pause after a failed accept, as when the process is out of file descriptors.
-const ACCEPT_RETRY: Duration = Duration::from_millis(200);
