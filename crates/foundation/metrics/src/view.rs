@@ -15,10 +15,10 @@ pub struct ServerInfoLines<'a> {
     pub peer_state: Option<&'a str>,
     /// The id of the server that an observer follows.
     pub observer_master_id: Option<i64>,
-    /// The identity of the ensemble, in hexadecimal.
-    pub ensemble_identity: Option<&'a str>,
+    /// The identity of the ensemble.
+    pub ensemble_identity: Option<u64>,
     /// The names of the settings in which connected members differ from this one.
-    pub differing_settings: Option<&'a str>,
+    pub differing_settings: &'a [String],
 }
 
 /// Everything that a metrics page shows.
@@ -77,7 +77,12 @@ impl MetricsReport<'_> {
     /// Visits every metric by its name without `zk_`, in this order: identity, gauges, counters,
     /// summaries, keyed sets.
     pub fn each(&self, visit: &mut dyn FnMut(&str, MetricValue<'_>)) {
-        self.identity.for_each(visit);
+        self.identity.visit_zookeepers_lines(visit);
+        self.identity.visit_own_lines_as_text(visit);
+        self.visit_measurements(visit);
+    }
+
+    fn visit_measurements(&self, visit: &mut dyn FnMut(&str, MetricValue<'_>)) {
         self.gauges.for_each(visit);
         visit_traffic(self.traffic, visit);
         let metrics = self.metrics;
@@ -92,7 +97,7 @@ impl MetricsReport<'_> {
 }
 
 impl ServerInfoLines<'_> {
-    fn for_each(&self, visit: &mut dyn FnMut(&str, MetricValue<'_>)) {
+    fn visit_zookeepers_lines(&self, visit: &mut dyn FnMut(&str, MetricValue<'_>)) {
         visit("version", MetricValue::Text(self.version));
         visit("server_state", MetricValue::Text(self.server_state));
         if let Some(state) = self.peer_state {
@@ -101,11 +106,29 @@ impl ServerInfoLines<'_> {
         if let Some(id) = self.observer_master_id {
             visit("observer_master_id", id.into());
         }
+    }
+
+    fn visit_own_lines_as_text(&self, visit: &mut dyn FnMut(&str, MetricValue<'_>)) {
         if let Some(identity) = self.ensemble_identity {
-            visit("ensemble_identity", MetricValue::Text(identity));
+            visit("ensemble_identity", MetricValue::Text(&format!("{identity:016x}")));
         }
-        if let Some(names) = self.differing_settings {
-            visit("differing_settings", MetricValue::Text(names));
+        if !self.differing_settings.is_empty() {
+            visit("differing_settings", MetricValue::Text(&self.differing_settings.join(",")));
+        }
+    }
+
+    /// Monitoring agents take every value whose name they do not know for a number. Telegraf also
+    /// fails on a name with a label, and takes an integer beyond 63 bits for another type.
+    fn visit_own_lines_as_numbers(&self, visit: &mut dyn FnMut(&str, MetricValue<'_>)) {
+        if let Some(identity) = self.ensemble_identity {
+            visit("ensemble_identity", identity.cast_signed().into());
+        }
+        if !self.differing_settings.is_empty() {
+            visit("differing_settings", (self.differing_settings.len() as u64).into());
+        }
+        for setting in self.differing_settings {
+            let setting = setting.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
+            visit(&format!("differing_settings_{setting}"), MetricValue::Integer(1));
         }
     }
 }
@@ -114,7 +137,11 @@ impl ServerInfoLines<'_> {
 #[must_use]
 pub fn mntr(report: &MetricsReport<'_>) -> String {
     let mut text = String::with_capacity(LINES_SIZE);
-    report.each(&mut |name, value| text.push_str(&format!("zk_{name}\t{value}\n")));
+    let mut add_line =
+        |name: &str, value: MetricValue<'_>| text.push_str(&format!("zk_{name}\t{value}\n"));
+    report.identity.visit_zookeepers_lines(&mut add_line);
+    report.identity.visit_own_lines_as_numbers(&mut add_line);
+    report.visit_measurements(&mut add_line);
     text
 }
 
@@ -308,6 +335,41 @@ mod tests {
         ] {
             assert!(text.contains(line), "{line}");
         }
+    }
+
+    #[test]
+    fn mntr_has_text_only_where_zookeeper_has_and_the_admin_server_keeps_its_text() {
+        let report = MetricsReport {
+            identity: ServerInfoLines {
+                peer_state: Some("leading - broadcast"),
+                ensemble_identity: Some(0xffff_ffff_ffff_ff00),
+                differing_settings: &["jute.maxbuffer".to_owned(), "syncLimit".to_owned()],
+                ..identity()
+            },
+            gauges: &Gauges::default(),
+            traffic: &TrafficStats::default(),
+            metrics: &Metrics::default(),
+        };
+        let text = mntr(&report);
+        let mut names_with_text = Vec::new();
+        for line in text.lines() {
+            let (name, value) = line.split_once('\t').unwrap();
+            assert!(name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_'), "{name}");
+            if value.parse::<f64>().is_err() {
+                names_with_text.push(name);
+            }
+        }
+        assert_eq!(names_with_text, ["zk_version", "zk_server_state", "zk_peer_state"]);
+        let own_lines = "zk_ensemble_identity\t-256\nzk_differing_settings\t2\n\
+            zk_differing_settings_jute_maxbuffer\t1\nzk_differing_settings_syncLimit\t1\n";
+        assert!(text.contains(own_lines), "{text}");
+
+        let mut fields = Vec::new();
+        report.each(&mut |name, value| fields.push(format!("{name}={value}")));
+        assert_eq!(
+            fields[3..5],
+            ["ensemble_identity=ffffffffffffff00", "differing_settings=jute.maxbuffer,syncLimit"]
+        );
     }
 
     #[test]

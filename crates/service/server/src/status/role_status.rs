@@ -52,7 +52,11 @@ impl RoleStatus {
 
     /// The ensemble's identity in hexadecimal, once the member knows it.
     pub(crate) fn ensemble_id_hex(&self) -> Option<String> {
-        Some(format!("{:016x}", self.relations.as_ref()?.identity?))
+        Some(format!("{:016x}", self.ensemble_id()?))
+    }
+
+    pub(crate) fn ensemble_id(&self) -> Option<u64> {
+        self.relations.as_ref()?.identity
     }
 
     /// The sorted names of the settings in which another member differs from this one.

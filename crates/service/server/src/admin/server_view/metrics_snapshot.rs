@@ -14,8 +14,8 @@ pub struct MetricsSnapshot {
     server_state: &'static str,
     peer_state: Option<String>,
     observer_master_id: Option<i64>,
-    ensemble_identity: Option<String>,
-    differing_settings: Option<String>,
+    ensemble_identity: Option<u64>,
+    differing_settings: Vec<String>,
     gauges: Gauges,
     traffic: TrafficStats,
     metrics: Metrics,
@@ -30,8 +30,8 @@ impl MetricsSnapshot {
             server_state: self.server_state,
             peer_state: self.peer_state.as_deref(),
             observer_master_id: self.observer_master_id,
-            ensemble_identity: self.ensemble_identity.as_deref(),
-            differing_settings: self.differing_settings.as_deref(),
+            ensemble_identity: self.ensemble_identity,
+            differing_settings: &self.differing_settings,
         };
         let MetricsSnapshot { gauges, traffic, metrics, .. } = self;
         MetricsReport { identity: lines, gauges, traffic, metrics }
@@ -62,11 +62,8 @@ impl ServerView {
             server_state: self.serving_mode().name(),
             peer_state: self.peer_state(),
             observer_master_id: self.observer_master_id(),
-            ensemble_identity: self
-                .role_status
-                .as_ref()
-                .and_then(|status| status.ensemble_id_hex()),
-            differing_settings: differing.filter(|it| !it.is_empty()).map(|it| it.join(",")),
+            ensemble_identity: self.role_status.as_ref().and_then(|status| status.ensemble_id()),
+            differing_settings: differing.unwrap_or_default(),
             gauges,
             traffic,
             metrics,

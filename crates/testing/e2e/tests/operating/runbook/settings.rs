@@ -14,7 +14,7 @@ fn a_setting_that_differs_is_logged_and_shown(kind: &ServerKind) -> Result<()> {
     ensemble.add_config_line(2, "syncLimit=9");
     ensemble.restart(2)?;
     ensemble.wait_for_log(0, "peer=3 setting=syncLimit here=\"4\" there=\"9\"")?;
-    wait_until("mntr names it", || Ok(ensemble.metric(0, "differing_settings")? == "syncLimit"))?;
+    wait_until("mntr names it", || Ok(ensemble.metric(0, "differing_settings_syncLimit")? == "1"))?;
     for n in [0, 1] {
         ensemble.add_config_line(n, "syncLimit=9");
         ensemble.restart(n)?;
