@@ -46,6 +46,7 @@ pub(crate) fn build_config(
         has_local_console: ensemble.is_none()
             && outside.static_file.is_none()
             && !settings.is_mentioned("4lw.commands.whitelist"),
+        has_zookeeper_log_layout: settings.bool("quorate.zookeeperLogLayout"),
         containers: ContainerReaperConfig {
             check_interval: settings.millis("znode.container.checkIntervalMs"),
             deletions_per_minute_max: settings.count("znode.container.maxPerMinute"),

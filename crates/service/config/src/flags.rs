@@ -73,6 +73,11 @@ pub(crate) fn parse_flags(fragments: &[LocatedText]) -> ParsedJvmFlags {
             flags.entries.push(RawSetting::new(key, value, location));
             continue;
         }
+        if key == "com.sun.management.jmxremote.port" {
+            let text = format!("-D{key} is ignored, because there is no JMX; {METRICS_HINT}");
+            flags.warnings.push(Warning { at: location, text });
+            continue;
+        }
         // The warning shows names only: the value of an unknown property may be a secret.
         match others.iter_mut().find(|(source, ..)| *source == location.source) {
             Some((.., names)) => names.push_str(&format!(" -D{key}")),
@@ -112,7 +117,8 @@ fn warning_about(option: &str) -> Option<String> {
         .then(|| format!("{option} is not read: pass its -D flags in SERVER_JVMFLAGS"))
 }
 
-pub(crate) const METRICS_HINT: &str = "for metrics, see docs/operating/metrics.md";
+pub(crate) const METRICS_HINT: &str =
+    "quorate.jmxExporterNames=true serves the JMX exporter's metrics to Prometheus";
 
 /// Splits the pieces into words.
 pub(crate) fn split_into_words(fragments: &[LocatedText]) -> Vec<LocatedWord> {

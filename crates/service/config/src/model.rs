@@ -58,6 +58,8 @@ pub struct Config {
     pub web: HttpConfig,
     /// The audit log.
     pub audit: AuditLogConfig,
+    /// Whether text logs have ZooKeeper's layout (`quorate.zookeeperLogLayout`).
+    pub has_zookeeper_log_layout: bool,
     /// The ensemble's members and replication settings; `None` for a standalone server.
     pub ensemble: Option<EnsembleConfig>,
 }

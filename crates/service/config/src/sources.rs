@@ -48,6 +48,7 @@ pub struct ConfigSources {
     static_file: Option<PathBuf>,
     my_id: Option<u64>,
     warnings: Vec<Warning>,
+    pub(crate) skipped_commands: Vec<Warning>,
     errors: Vec<Error>,
 }
 
@@ -137,6 +138,13 @@ impl ConfigSources {
         self
     }
 
+    /// The warnings about commands in the start scripts that are not run. They may explain an
+    /// error, such as a missing `myid`.
+    #[must_use]
+    pub fn skipped_commands(&self) -> &[Warning] {
+        &self.skipped_commands
+    }
+
     /// Builds the configuration, assuming that no other files exist.
     ///
     /// # Errors
@@ -192,6 +200,7 @@ impl ConfigSources {
             return Err(Errors(errors));
         }
         let mut warnings = self.warnings;
+        warnings.extend(self.skipped_commands);
         flags::mark_used(&mut warnings, &settings.used_flags);
         warnings.append(&mut settings.warnings);
         warnings.sort_by_key(|warning| place(&warning.at));

@@ -8,7 +8,7 @@
 //! `zoo.cfg` overrides all flags.
 //!
 //! Deviation: no script is executed. Only plain assignments are evaluated. If any other construct
-//! could set `-D` flags, a warning names the line.
+//! could set `-D` flags or have another effect, a warning names the line.
 
 mod evaluate;
 mod script;
@@ -46,7 +46,7 @@ impl ConfigSources {
     /// environment variables, and `scripts` are the [`START_SCRIPTS`] that exist.
     #[must_use]
     pub fn start_script(
-        self,
+        mut self,
         variable: EnvLookupFn<'_>,
         scripts: &[ScriptFile],
         script_kind: StartScriptKind,
@@ -54,7 +54,8 @@ impl ConfigSources {
         let kafka: &[&str] = if script_kind == StartScriptKind::Kafka { &OF_KAFKA } else { &[] };
         let [tool, jdk, last] = OPTION_VARIABLES;
         let names = [&[tool, jdk], kafka, &["SERVER_JVMFLAGS", "JVMFLAGS", last]].concat();
-        let evaluator = ScriptEvaluator::evaluate_scripts(variable, scripts, &names);
+        let mut evaluator = ScriptEvaluator::evaluate_scripts(variable, scripts, &names);
+        self.skipped_commands.append(&mut evaluator.skipped_commands);
         let mut flags = Vec::new();
         if !evaluator.variable_value(AUTOCREATE_DISABLE).is_empty() {
             flags.push(LocatedText::new(

@@ -5,7 +5,7 @@
 use crate::serve::Arguments;
 use config::{
     Config, ConfigSources, DirectoryContents, DirectoryInfo, LoadedConfig, START_SCRIPTS,
-    ScriptFile, StartScriptKind,
+    ScriptFile, SourceLocation, StartScriptKind, Warning,
 };
 use std::io::ErrorKind;
 use std::path::{Component, Path, PathBuf};
@@ -44,8 +44,34 @@ pub(crate) fn load(arguments: &Arguments) -> Result<LoadedConfig, String> {
     if let Some(id) = arguments.id {
         sources = sources.my_id(id);
     }
-    resolve_config(sources)
+    let skipped_commands = sources.skipped_commands().to_vec();
+    let mut loaded =
+        resolve_config(sources).map_err(|text| with_warnings(text, &skipped_commands))?;
+    loaded.warnings.extend(admin_server_warning(arguments, &loaded));
+    Ok(loaded)
 }
+
+fn with_warnings(mut error: String, warnings: &[Warning]) -> String {
+    for warning in warnings {
+        error.push_str(&format!("\nwarning: {warning}"));
+    }
+    error
+}
+
+/// With the same file, ZooKeeper 3.9 opens a port on which the site's monitors may depend.
+fn admin_server_warning(arguments: &Arguments, loaded: &LoadedConfig) -> Option<Warning> {
+    let [file] = arguments.positional.as_slice() else { return None };
+    let is_decided = loaded.properties.iter().any(|(name, _)| name == ADMIN_SERVER_PROPERTY);
+    if is_decided || loaded.config.web.admin.is_some() {
+        return None;
+    }
+    let text = "admin.enableServer is not set, so port 8080 stays closed, unlike in ZooKeeper 3.9; \
+                set it to true if monitors use /commands there, and otherwise to false";
+    let at = SourceLocation { source: file.as_str().into(), line: None };
+    Some(Warning { at, text: text.to_owned() })
+}
+
+const ADMIN_SERVER_PROPERTY: &str = "zookeeper.admin.enableServer";
 
 /// The configuration of the server with this `zoo.cfg`, for a tool that connects to other members.
 pub(crate) fn load_member_config(file: &Path) -> Result<Config, String> {

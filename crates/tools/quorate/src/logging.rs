@@ -6,6 +6,7 @@
 
 mod file;
 mod queue;
+mod zookeeper_layout;
 
 pub(crate) use file::RotationSettings;
 
@@ -27,6 +28,7 @@ use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry, reload};
+use zookeeper_layout::ZooKeeperLayout;
 
 /// The format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -36,6 +38,10 @@ pub(crate) enum Format {
     Text,
     /// One JSON object per line.
     Json,
+    /// Text in the layout of a ZooKeeper server with this id. A key of `zoo.cfg` selects it, because
+    /// ZooKeeper's scripts pass no flags.
+    #[value(skip)]
+    ZooKeeper(Option<u64>),
 }
 
 /// The level, destination and format of the log.
@@ -102,6 +108,10 @@ where
     match format {
         Format::Text => lines.boxed(),
         Format::Json => lines.json().flatten_event(true).boxed(),
+        Format::ZooKeeper(id) if is_shown => {
+            lines.event_format(ZooKeeperLayout::Server { id }).boxed()
+        }
+        Format::ZooKeeper(_) => lines.event_format(ZooKeeperLayout::Audit).boxed(),
     }
 }
 

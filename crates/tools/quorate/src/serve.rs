@@ -123,7 +123,7 @@ pub(crate) fn run(arguments: &Arguments) -> ExitCode {
     }
     let log = LogSettings {
         level: arguments.log_level.as_deref(),
-        format: arguments.log_format,
+        format: log_format(arguments, &loaded.config),
         file: arguments.log_file.clone(),
         audit_file: loaded.config.audit.log_file().map(PathBuf::from),
         rotation: arguments.rotation,
@@ -138,6 +138,13 @@ pub(crate) fn run(arguments: &Arguments) -> ExitCode {
     let end = serve(arguments, loaded);
     logging::flush();
     end
+}
+
+fn log_format(arguments: &Arguments, config: &Config) -> Format {
+    if arguments.log_format == Format::Text && config.has_zookeeper_log_layout {
+        return Format::ZooKeeper(config.ensemble.as_ref().map(|ensemble| ensemble.me.0));
+    }
+    arguments.log_format
 }
 
 fn serve(arguments: &Arguments, loaded: LoadedConfig) -> ExitCode {

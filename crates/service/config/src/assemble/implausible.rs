@@ -154,7 +154,8 @@ fn missing_prerequisite(
             "an authProvider.* that names EnsembleAuthenticationProvider"
         }
         "metricsProvider.httpPort" | "metricsProvider.httpsPort"
-            if !settings.is_mentioned("metricsProvider.className") =>
+            if config.web.metrics.is_none()
+                && !settings.is_mentioned("metricsProvider.className") =>
         {
             "the Prometheus class in metricsProvider.className"
         }

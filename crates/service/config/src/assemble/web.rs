@@ -59,13 +59,13 @@ fn build_admin_server(settings: &mut ResolvedSettings) -> Option<AdminServerConf
 
 fn build_metrics_server(settings: &mut ResolvedSettings) -> Option<MetricsServerConfig> {
     let class = settings.text(METRICS_CLASS).unwrap_or_default();
-    if class != PROMETHEUS_PROVIDER {
-        if !WITHOUT_PORT.contains(&class.as_str()) {
-            let text = format!(
-                "unknown class, so no port is opened; the supported class is {PROMETHEUS_PROVIDER}"
-            );
-            settings.warn_key(METRICS_CLASS, format!("{METRICS_CLASS}: {text}"));
-        }
+    let has_jmx_exporter_names = settings.bool("quorate.jmxExporterNames");
+    if class != PROMETHEUS_PROVIDER && !WITHOUT_PORT.contains(&class.as_str()) {
+        let effect = if has_jmx_exporter_names { "ignored" } else { "so no port is opened" };
+        let text = format!("unknown class, {effect}; the supported class is {PROMETHEUS_PROVIDER}");
+        settings.warn_key(METRICS_CLASS, format!("{METRICS_CLASS}: {text}"));
+    }
+    if class != PROMETHEUS_PROVIDER && !has_jmx_exporter_names {
         return None;
     }
     let https = port_setting(settings, "metricsProvider.httpsPort");
@@ -79,6 +79,7 @@ fn build_metrics_server(settings: &mut ResolvedSettings) -> Option<MetricsServer
         http: http.or(https.is_none().then_some(HTTP_PORT_DEFAULT)),
         https,
         process: settings.bool("metricsProvider.exportJvmInfo"),
+        has_jmx_exporter_names,
         rotation: Duration::from_secs(
             settings.count("metricsProvider.prometheusMetricsSummaryRotateSeconds").max(1).into(),
         ),

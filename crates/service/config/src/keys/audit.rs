@@ -9,7 +9,7 @@ pub(super) const ROWS: &[KeyDefinition] = keys! {
     Property "audit.enable" LenientBool, Is("false"), Honoured,
         "Enables the audit log of all writes and of server start and stop";
     Property "audit.impl.class" Text, Is(LOGGER),
-        ignored_unless(LOGGER, "the audit log always has the format of ZooKeeper's default class"),
+        ignored_unless(LOGGER, "the audit log always has the fields of ZooKeeper's default class"),
         "Class that writes the audit log";
     Own "quorate.audit.file" Path, Unset, Honoured,
         "Audit log file, which is rotated; if unset, audit lines go to the server's log";

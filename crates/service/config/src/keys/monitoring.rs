@@ -32,6 +32,10 @@ pub(super) const ROWS: &[KeyDefinition] = keys! {
         "File with bearer tokens; the admin server and the metrics port require one of them";
     Own "quorate.http.allowedHosts" Csv, Unset, Honoured,
         "Additional names that these ports accept in the Host and Origin headers";
+    Own "quorate.zookeeperLogLayout" LenientBool, Is("false"), Honoured,
+        "Writes the log and the audit log in ZooKeeper's layout, for log shippers";
+    Own "quorate.jmxExporterNames" LenientBool, Is("false"), Honoured,
+        "Opens the port for Prometheus, and adds the JMX exporter's zookeeper_* metrics to it";
     Own "metricsProvider.className" Text, Is("org.apache.zookeeper.metrics.impl.DefaultMetricsProvider"),
         Honoured, "Class that publishes the metrics; only the Prometheus class opens a port";
     Own "metricsProvider.httpHost" Address, Is("0.0.0.0"), Honoured, "Address for Prometheus";

@@ -11,7 +11,8 @@ pub struct HttpConfig {
     /// The admin server, which also serves health checks for orchestrators; `None` unless it is
     /// enabled (by `admin.enableServer` or any other `admin.*` key).
     pub admin: Option<AdminServerConfig>,
-    /// The port for Prometheus; `None` unless `metricsProvider.className` names that provider.
+    /// The port for Prometheus; `None` unless `metricsProvider.className` names that provider, or
+    /// `quorate.jmxExporterNames` is set.
     pub metrics: Option<MetricsServerConfig>,
     /// Access control for both ports.
     pub access: HttpAccessControl,
@@ -74,6 +75,8 @@ pub struct MetricsServerConfig {
     pub https: Option<u16>,
     /// Whether process metrics are exported (`metricsProvider.exportJvmInfo`).
     pub process: bool,
+    /// Whether the JMX exporter's names are exported too (`quorate.jmxExporterNames`).
+    pub has_jmx_exporter_names: bool,
     /// The rotation period of Prometheus summaries
     /// (`metricsProvider.prometheusMetricsSummaryRotateSeconds`). Their quantiles cover the last
     /// one to two periods.

@@ -3,7 +3,7 @@
 //! A value that only a shell could compute is unknown, and so is every value derived from it. A
 //! conditional assignment (inside `if`, after `&&`) to a variable that holds JVM flags is skipped.
 //! In both cases, a warning is issued if `-D` flags could be lost. Options that only tune a JVM
-//! cause no warning.
+//! cause no warning. Commands are never run; those that would have an effect are listed.
 //!
 //! Limits: a value has at most [`VALUE_MAX_BYTES`], and at most [`COPIED_MAX_BYTES`] are copied
 //! between values.
@@ -26,6 +26,8 @@ pub(super) struct ScriptEvaluator<'a> {
     flags: &'a [&'a str],
     variables: BTreeMap<String, Vec<LocatedText>>,
     warnings: Vec<Warning>,
+    /// Warnings about commands that set no flags, but would have another effect.
+    pub(super) skipped_commands: Vec<Warning>,
     /// How many bytes may still be copied from one value to another.
     copies_left: usize,
     /// The path of the script being evaluated.
@@ -46,6 +48,7 @@ impl<'a> ScriptEvaluator<'a> {
             flags,
             variables: BTreeMap::new(),
             warnings: Vec::new(),
+            skipped_commands: Vec::new(),
             copies_left: COPIED_MAX_BYTES,
             script: Arc::from(""),
             depth: 0,
@@ -121,7 +124,9 @@ impl<'a> ScriptEvaluator<'a> {
         let name = words.first().map(literal_text).unwrap_or_default();
         let declares = matches!(name, "export" | "declare" | "typeset" | "readonly");
         let assigned = &words[usize::from(declares).min(words.len())..];
-        if declares || assigned.iter().all(|word| parse_assignment(word).is_some()) {
+        if let Some(file) = command.output_files.iter().find(|file| !is_device(file)) {
+            self.skip_command(command.line, words, &format!(", so {} is not written", shown(file)));
+        } else if declares || assigned.iter().all(|word| parse_assignment(word).is_some()) {
             for (name, value) in assigned.iter().filter_map(parse_assignment) {
                 self.assign(command.line, name, value, is_certain);
             }
@@ -129,7 +134,7 @@ impl<'a> ScriptEvaluator<'a> {
             for word in &words[1..] {
                 self.variables.insert(literal_text(word).to_owned(), Vec::new());
             }
-        } else if !HARMLESS_COMMANDS.contains(&name) {
+        } else if !HARMLESS_COMMANDS.contains(&name) && !defines_function(command) {
             self.warn_of_command(command.line, name, words);
         }
         self.depth = (self.depth + command.brackets).max(0);
@@ -146,6 +151,10 @@ impl<'a> ScriptEvaluator<'a> {
                 }
                 "fi" | "done" | "esac" | "}" => {
                     self.depth = (self.depth - 1).max(0);
+                    return &[];
+                }
+                "function" => {
+                    self.depth += i32::from(rest.iter().any(|word| literal_text(word) == "{"));
                     return &[];
                 }
                 "then" | "else" | "elif" | "do" | "!" => {}
@@ -244,7 +253,6 @@ impl<'a> ScriptEvaluator<'a> {
         }
     }
 
-    /// Warns about any other command that could set flags.
     fn warn_of_command(&mut self, line: u32, name: &str, words: &[ShellWord]) {
         let is_flag = |part: &WordPart| match part {
             WordPart::Text(text) => text.contains("JVMFLAGS") || text.contains("-D"),
@@ -256,8 +264,40 @@ impl<'a> ScriptEvaluator<'a> {
             let text =
                 format!("{name} is not run: flags that it sets are not read; {LITERAL_FLAGS_HINT}");
             self.warn(line, text);
+        } else {
+            self.skip_command(line, words, "");
         }
     }
+
+    /// Names only the program, because its arguments and variables may be secret.
+    fn skip_command(&mut self, line: u32, words: &[ShellWord], effect: &str) {
+        let program = words.iter().find(|word| parse_assignment(word).is_none());
+        let program = program.map_or("a command".to_owned(), shown);
+        let text = format!("{program} is not run{effect}; do that before the server starts");
+        self.skipped_commands.push(Warning { at: self.location(line), text });
+    }
+}
+
+/// Whether the command is the `name(` of a function's definition.
+fn defines_function(command: &ShellCommand) -> bool {
+    command.words.len() == 1 && command.brackets > 0
+}
+
+fn is_device(file: &ShellWord) -> bool {
+    literal_text(file).starts_with("/dev/")
+}
+
+/// A word as the script has it, without the expansions that only a shell can compute.
+fn shown(word: &ShellWord) -> String {
+    let mut text = String::new();
+    for (_, part) in word {
+        match part {
+            WordPart::Text(literal) => text.push_str(literal),
+            WordPart::Variable(name, _) => text.push_str(&format!("${name}")),
+            WordPart::Unknown => text.push_str("..."),
+        }
+    }
+    text
 }
 
 /// The right side of an assignment.
@@ -326,8 +366,10 @@ const OF_THE_SHELL: [&str; 10] = [
     "PPID",
 ];
 
-/// Commands that set no variable.
-const HARMLESS_COMMANDS: [&str; 9] =
-    ["echo", "printf", "[", "[[", "test", "ulimit", "umask", "mkdir", "cd"];
+/// Commands that set no flags, and change nothing outside the shell.
+const HARMLESS_COMMANDS: [&str; 13] = [
+    "echo", "printf", "[", "[[", "test", "true", "false", ":", "set", "shopt", "unset", "local",
+    "return",
+];
 
 const LITERAL_FLAGS_HINT: &str = "write such flags literally, or pass them in the environment";

@@ -31,6 +31,8 @@ pub(super) struct ShellCommand {
     pub(super) line: u32,
     /// The number of `(` minus the number of `)` that follow the command.
     pub(super) brackets: i32,
+    /// The targets of `>` and `>>`. They are not among the words.
+    pub(super) output_files: Vec<ShellWord>,
 }
 
 /// Returns the commands of a script. If parsing stopped before the end, also returns the line at
@@ -38,9 +40,13 @@ pub(super) struct ShellCommand {
 pub(super) fn parse_commands(text: &str) -> (Vec<ShellCommand>, Option<u32>) {
     let mut lexer = ScriptLexer { rest: text, line: 1 };
     let (mut commands, mut command) = (Vec::new(), ShellCommand::default());
+    let mut open_brackets = 0_u32;
     loop {
         lexer.skip_blanks();
         let line = lexer.line;
+        if command.words.is_empty() {
+            command.line = line;
+        }
         let Some(c) = lexer.peek() else { break };
         match c {
             '#' => lexer.skip_while(|c| c != '\n'),
@@ -54,25 +60,48 @@ pub(super) fn parse_commands(text: &str) -> (Vec<ShellCommand>, Option<u32>) {
                 commands.push(std::mem::take(&mut command));
                 command.is_joined = true;
             }
+            ')' if open_brackets == 0 => {
+                lexer.next();
+                commands.push(std::mem::take(&mut command));
+                remove_case_patterns(&mut commands);
+            }
             '(' | ')' => {
                 lexer.next();
                 command.brackets = if c == '(' { 1 } else { -1 };
+                open_brackets = open_brackets.saturating_add_signed(command.brackets);
                 commands.push(std::mem::take(&mut command));
             }
             // A here-document: the following lines are input, not commands.
             '<' if lexer.rest.starts_with("<<") => return (commands, Some(line)),
-            '<' | '>' => _ = lexer.next(),
+            '<' | '>' => {
+                let rest = lexer.rest;
+                lexer.skip_while(|c| matches!(c, '<' | '>' | '&' | '|'));
+                let operator = &rest[..rest.len() - lexer.rest.len()];
+                lexer.skip_blanks();
+                let Some(target) = lexer.read_word() else { return (commands, Some(line)) };
+                // `>&2` names a file descriptor.
+                if c == '>' && !operator.ends_with('&') {
+                    command.output_files.push(target);
+                }
+            }
             _ => {
                 let Some(word) = lexer.read_word() else { return (commands, Some(line)) };
-                if command.words.is_empty() {
-                    command.line = line;
-                }
                 command.words.push(word);
             }
         }
     }
     commands.push(command);
     (commands, None)
+}
+
+/// Removes the patterns of a `case`, such as `a|b)`, which were just parsed as commands.
+fn remove_case_patterns(commands: &mut Vec<ShellCommand>) {
+    let Some(line) = commands.last().map(|command| command.line) else { return };
+    while let Some(pattern) = commands.pop_if(|last| last.words.len() == 1 && last.line == line) {
+        if !pattern.is_joined {
+            return;
+        }
+    }
 }
 
 struct ScriptLexer<'a> {

@@ -85,15 +85,17 @@ fn ineffective_flags_cause_warnings() {
         ("KAFKA_HEAP_OPTS", "-Xmx1g"),
         ("JAVA_OPTS", "-Dzookeeper.skipACL=yes"),
         ("SERVER_JVMFLAGS", "-javaagent:/jmx.jar=secret @/more -Xmx1g"),
+        ("JVMFLAGS", "-Dcom.sun.management.jmxremote.port=9999"),
     ];
     let loaded = load(&environment, &[(JAVA_ENV, "JMXPORT=9999")]).expect("valid");
     let warnings: String = loaded.warnings.iter().map(|warning| format!("{warning}\n")).collect();
     expect![[r#"
-        /conf/java.env line 1: JMXPORT is ignored, because there is no JMX; for metrics, see docs/operating/metrics.md
+        /conf/java.env line 1: JMXPORT is ignored, because there is no JMX; quorate.jmxExporterNames=true serves the JMX exporter's metrics to Prometheus
         KAFKA_OPTS: not read: if its flags are meant for this server, pass them in SERVER_JVMFLAGS
         JAVA_OPTS: not read: if its flags are meant for this server, pass them in SERVER_JVMFLAGS
-        SERVER_JVMFLAGS: -javaagent:/jmx.jar is not loaded, because there is no JVM; for metrics, see docs/operating/metrics.md
+        SERVER_JVMFLAGS: -javaagent:/jmx.jar is not loaded, because there is no JVM; quorate.jmxExporterNames=true serves the JMX exporter's metrics to Prometheus
         SERVER_JVMFLAGS: @/more is not read: pass its -D flags in SERVER_JVMFLAGS
+        JVMFLAGS: -Dcom.sun.management.jmxremote.port is ignored, because there is no JMX; quorate.jmxExporterNames=true serves the JMX exporter's metrics to Prometheus
     "#]].assert_eq(&warnings);
 }
 
@@ -146,7 +148,7 @@ fn plain_assignments_are_followed() {
 fn unevaluated_shell_code_warns_if_flags_could_be_lost() {
     check(
         "MEMORY=$(free -g | awk '{print $2}')\nexport JVMFLAGS=\"-Xmx${MEMORY}g $JVMFLAGS\"\n\
-         if [ -f /x ]; then\n  JVMFLAGS=\"-Xms1g $JVMFLAGS\"\nfi\necho \"$JVMFLAGS\"; ulimit -n 100",
+         if [ -f /x ]; then\n  JVMFLAGS=\"-Xms1g $JVMFLAGS\"\nfi\necho \"$JVMFLAGS\"",
         expect!["snapCount=5"],
     );
     check(
@@ -199,6 +201,44 @@ fn unevaluated_shell_code_warns_if_flags_could_be_lost() {
         expect![[r#"
         /conf/java.env line 1: JVMFLAGS: this value is not read, because only a shell can evaluate it; write such flags literally, or pass them in the environment
         snapCount=100000"#]],
+    );
+}
+
+#[test]
+fn each_command_that_is_not_run_causes_a_warning() {
+    check(
+        "ID=$(hostname | tr -dc 0-9)\nmkdir -p /data 2>/dev/null\necho $ID >\"$DATA/myid\"\n\
+         ulimit -n 100; umask 077\nPASSWORD=secret $HOME/fetch-keys --all >/dev/null 2>&1\n\
+         [ -f /x ] || { echo 1; } >> /x",
+        expect![[r#"
+            /conf/java.env line 2: mkdir is not run; do that before the server starts
+            /conf/java.env line 3: echo is not run, so $DATA/myid is not written; do that before the server starts
+            /conf/java.env line 4: ulimit is not run; do that before the server starts
+            /conf/java.env line 4: umask is not run; do that before the server starts
+            /conf/java.env line 5: $HOME/fetch-keys is not run; do that before the server starts
+            /conf/java.env line 6: a command is not run, so /x is not written; do that before the server starts
+            snapCount=5"#]],
+    );
+}
+
+#[test]
+fn shell_syntax_without_an_effect_causes_no_warning() {
+    check(
+        "#!/bin/bash\nset -eu\necho starting >&2; echo x >/dev/null 2>&1\n\
+         case $OS in\n  Linux|GNU) HEAP=1 ;;\n  *) : ;;\nesac\ncase $A in a|b) true;; esac\n\
+         log() { echo \"$1\"; }\nfunction other {\n local A\n return\n}\n\
+         for f in a b; do B=$f; done\nJVMFLAGS=-Dzookeeper.snapCount=7",
+        expect!["snapCount=7"],
+    );
+}
+
+#[test]
+fn flags_in_a_case_depend_on_a_condition() {
+    check(
+        "case $A in\n a) JVMFLAGS=-Dzookeeper.snapCount=7;;\nesac",
+        expect![[r#"
+        /conf/java.env line 2: JVMFLAGS: not read, because it depends on a condition; write such flags literally, or pass them in the environment
+        snapCount=5"#]],
     );
 }
 

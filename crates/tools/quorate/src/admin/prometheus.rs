@@ -1,5 +1,6 @@
 //! The Prometheus metrics port.
 
+mod jmx_names;
 mod process;
 
 use crate::admin::routes::reject_trace_method;
@@ -17,11 +18,13 @@ use web::run_blocking;
 
 /// The routes of the port.
 pub(crate) fn routes(server_ref: Arc<ServerRef>, config: &MetricsServerConfig) -> Router {
-    let process = config.process;
     let window = Arc::new(Mutex::new(QuantileWindow::new(config.rotation)));
+    let config = Arc::new(config.clone());
     let page = move || {
-        let (server_ref, window) = (Arc::clone(&server_ref), Arc::clone(&window));
-        run_blocking(move || metrics_page(&server_ref, &window, process))
+        let server_ref = Arc::clone(&server_ref);
+        let window = Arc::clone(&window);
+        let config = Arc::clone(&config);
+        run_blocking(move || metrics_page(&server_ref, &window, &config))
     };
     Router::new()
         .route("/metrics", get(page))
@@ -29,23 +32,29 @@ pub(crate) fn routes(server_ref: Arc<ServerRef>, config: &MetricsServerConfig) -
 }
 
 /// Renders `/metrics`. The server's own metrics are omitted until it has recovered its data.
-fn metrics_page(server_ref: &ServerRef, window: &Mutex<QuantileWindow>, process: bool) -> Response {
-    let mut text = match server_ref.server_state().map(|facts| facts.metrics_snapshot()) {
-        Some(snapshot) => {
-            let earlier = {
-                let mut window = window.lock().unwrap_or_else(PoisonError::into_inner);
-                window.baseline(&snapshot, Instant::now())
-            };
-            metrics::prometheus(&snapshot.view(), &earlier)
+fn metrics_page(
+    server_ref: &ServerRef,
+    window: &Mutex<QuantileWindow>,
+    config: &MetricsServerConfig,
+) -> Response {
+    let mut text = String::new();
+    if let Some(view) = server_ref.server_state() {
+        let snapshot = view.metrics_snapshot();
+        let earlier = {
+            let mut window = window.lock().unwrap_or_else(PoisonError::into_inner);
+            window.baseline(&snapshot, Instant::now())
+        };
+        text = metrics::prometheus(&snapshot.view(), &earlier);
+        if config.has_jmx_exporter_names {
+            text.push_str(&jmx_names::jmx_exporter_metrics(&view, &snapshot.view()));
         }
-        None => String::new(),
-    };
+    }
     if let Some(time) = server_ref.certificate_expiry() {
         text.push_str(&format!(
             "# HELP {CERT_EXPIRY_METRIC} {EXPIRY_HELP}\n# TYPE {CERT_EXPIRY_METRIC} gauge\n{CERT_EXPIRY_METRIC} {time}\n"
         ));
     }
-    if process {
+    if config.process {
         text.push_str(&process::process_metrics());
     }
     (StatusCode::OK, [(header::CONTENT_TYPE, CONTENT_TYPE)], text).into_response()

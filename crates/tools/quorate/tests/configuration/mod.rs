@@ -4,6 +4,8 @@
 use crate::ServerProcess;
 use rustix::process::Signal;
 use std::fs;
+use std::io::{Read, Write};
+use std::net::TcpStream;
 use std::path::PathBuf;
 use std::process::{Command, Output};
 
@@ -45,6 +47,11 @@ impl ConfigDir {
 
     fn start(&self) -> String {
         self.serve(&mut self.command("serve", &[]))
+    }
+
+    /// The warnings and errors of `serve --check`.
+    fn check(&self) -> String {
+        String::from_utf8(self.command("serve", &["--check"]).output().unwrap().stderr).unwrap()
     }
 
     fn refusal(&self) -> String {
@@ -119,6 +126,59 @@ fn flags_come_from_the_environment_and_from_java_env() {
     );
     fs::write(dir.path("java.env"), "JVMFLAGS=-Dzookeeper.cnxTimeout=0").unwrap();
     assert!(dir.start().contains("this server is standalone"));
+}
+
+#[test]
+fn a_file_without_admin_keys_causes_a_warning_about_port_8080() {
+    let dir = ConfigDir::new();
+    let warning = "admin.enableServer is not set, so port 8080 stays closed";
+    dir.write("dataDir=~/data");
+    assert!(dir.check().contains(warning) && dir.start().contains(warning));
+    for decision in ["admin.enableServer=false", "admin.serverPort=0"] {
+        dir.write(&format!("dataDir=~/data\n{decision}"));
+        assert!(!dir.check().contains(warning), "{decision}");
+    }
+}
+
+#[test]
+fn a_command_that_would_write_myid_is_named() {
+    let dir = ConfigDir::new();
+    fs::write(dir.path("zookeeper-env.sh"), "echo 1 > /data/myid\n").unwrap();
+    let warning = "zookeeper-env.sh line 1: echo is not run, so /data/myid is not written";
+    dir.write("dataDir=~/data");
+    assert!(dir.check().contains(warning) && dir.start().contains(warning));
+    dir.write("dataDir=~/data\ninitLimit=5\nsyncLimit=2\nserver.1=a:1:2\nserver.2=b:1:2");
+    assert!(dir.refusal().contains(warning) && dir.check().contains(warning));
+}
+
+#[test]
+fn one_setting_serves_the_jmx_exporters_names() {
+    let dir = ConfigDir::new();
+    let port = test_env::free_port();
+    dir.write(&format!(
+        "dataDir=~/data\nquorate.jmxExporterNames=true\n\
+         metricsProvider.httpHost=127.0.0.1\nmetricsProvider.httpPort={port}"
+    ));
+    let server = ServerProcess::spawn(&mut dir.command("serve", &[]));
+    assert!(!server.startup.contains("has no effect"), "{}", server.startup);
+    let mut page = String::new();
+    // The port gets the server's metrics just after the server has begun to serve.
+    while !page.contains("\nznode_count ") {
+        let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
+        stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").unwrap();
+        stream.read_to_string(&mut page).unwrap();
+    }
+    server.stop(Signal::TERM);
+    for line in [
+        "zookeeper_NodeCount 5",
+        "zookeeper_inmemorydatatree_nodecount 5",
+        "zookeeper_NumAliveConnections 0",
+        "zookeeper_maxclientcnxnsperhost 60",
+        "# TYPE zookeeper_packetssent_total counter",
+    ] {
+        assert!(page.lines().any(|found| found == line), "{line}");
+    }
+    assert!(!page.contains("zookeeper_QuorumSize"));
 }
 
 #[test]
