@@ -157,6 +157,12 @@ def an_interrupt_ends_the_line_or_the_command_alone(terminal: Terminal) -> None:
     terminal.prompt()
 
 
+def lines_that_arrive_together_are_all_run(terminal: Terminal) -> None:
+    terminal.type(f"create {ROOT}/one\rcreate {ROOT}/two\r")
+    terminal.wait_for(rf"Created {ROOT}/two\r")
+    terminal.prompt()
+
+
 def the_end_of_input_ends_the_shell(terminal: Terminal) -> None:
     terminal.type("addauth digest me:secret-word\r")
     terminal.prompt()
@@ -196,6 +202,7 @@ CHECKS = (
     flags_are_completed,
     events_come_while_somebody_types,
     an_interrupt_ends_the_line_or_the_command_alone,
+    lines_that_arrive_together_are_all_run,
     the_end_of_input_ends_the_shell,
     the_history_file_has_commands_without_secrets,
     another_run_has_the_history_and_no_colours_if_none_are_wanted,
