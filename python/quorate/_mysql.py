@@ -113,6 +113,7 @@ class MySql(Driver):
     def _prevent_reconnection(self) -> None:
         """ping() would connect again, and later statements would run outside the transaction."""
         self._replace("connect", _refuse_to_connect)
+        self._replace("_connect", _refuse_to_connect)  # its name in PyMySQL 0.6
 
     def _count_attempts(self) -> int | None:
         """The rows that the connection has written, including those that were rejected or rolled back."""
