@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import gc
 import itertools
 import logging
 import pathlib
@@ -102,6 +103,7 @@ async def with_async_message(limit: TimeLimit) -> None:
 
 
 def run_task(task: Callable[[TimeLimit], object], limit: TimeLimit) -> BaseException | None:
+    gc.collect()
     sys.settrace(limit.trace)
     try:
         if asyncio.iscoroutine(returned := task(limit)):
@@ -154,6 +156,9 @@ def main() -> int:
     warnings.simplefilter("ignore")
     configure_django(databases, "psycopg")
     barrier.create_table(databases.admin("bank"))
+    # The limit must not strike in the finalizer of an earlier task's coroutine, so garbage is collected between tasks.
+    gc.disable()
+    gc.freeze()
     with service(int(sys.argv[4]), lambda *_: 200), django.test.override_settings(QUORATE_COORDINATOR=coordinator):
         for task in plain, with_sqlalchemy, with_django, with_message, with_asyncio, with_async_message:
             strike_everywhere(task, TimeLimitError)
