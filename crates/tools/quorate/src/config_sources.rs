@@ -134,7 +134,8 @@ pub(crate) fn load_with_script_flags(
 ) -> Result<ConfigSources, String> {
     let name = file.to_string_lossy();
     let bytes = std::fs::read(file).map_err(|error| format!("{name}: {error}"))?;
-    Ok(collect_jvm_flags(Some(file), config_dir).file(&name, &bytes))
+    let sources = collect_jvm_flags(Some(file), config_dir).file(&name, &bytes);
+    Ok(crate::container::with_directories_below_root(sources, &bytes))
 }
 
 /// Resolves the sources into a configuration, using the files on this machine.
@@ -226,7 +227,7 @@ fn resolve_symlinks(dir: &Path) -> PathBuf {
 }
 
 /// The subdirectories of `dataDir` and `dataLogDir` that are checked for a database.
-const DATABASE_DIRS: [&str; 4] =
+pub(crate) const DATABASE_DIRS: [&str; 4] =
     ["version-2", "raft/version-2", "paxos/version-2", "totem/version-2"];
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ use crate::config_sources::env_variable;
 use crate::own_binary;
 use crate::serve::to_exit_code;
 use clap::Args;
+use config::ConfigSources;
 use std::ffi::OsString;
 use std::fs;
 use std::io;
@@ -162,10 +163,8 @@ fn change_to_root_if_needed(arguments: &Arguments, places: &Directories) -> io::
     paths.extend([&places.data, &places.data_log].map(PathBuf::clone));
     let settings = config.lines().filter(|line| !line.starts_with('#'));
     paths.extend(settings.filter_map(|line| Some(line.split_once('=')?.1.trim().into())));
-    let moved = paths
-        .iter()
-        .flat_map(|path| path.ancestors())
-        .find(|path| !path.as_os_str().is_empty() && !path.exists() && root.join(path).exists());
+    let moved =
+        paths.iter().flat_map(|path| path.ancestors()).find(|path| exists_only_below_root(path));
     if let Some(path) = moved {
         eprintln!("Using the working directory /, because {} is there", path.display());
     }
@@ -175,6 +174,29 @@ fn change_to_root_if_needed(arguments: &Arguments, places: &Directories) -> io::
         std::env::set_current_dir(root)?;
     }
     Ok(())
+}
+
+/// Does the same for the data directories of a command that bypasses the entrypoint: `data/a` means
+/// `/data/a` if only the root has `data`.
+pub(crate) fn with_directories_below_root(
+    mut sources: ConfigSources,
+    zoo_cfg: &[u8],
+) -> ConfigSources {
+    if !std::env::current_dir().is_ok_and(|dir| is_zookeeper_home(&dir)) {
+        return sources;
+    }
+    let root = Path::new("/");
+    for key in ["dataDir", "dataLogDir"] {
+        let Some(dir) = bitnami::directory_setting(zoo_cfg, key) else { continue };
+        if dir.ancestors().any(exists_only_below_root) {
+            sources = sources.option(key, &root.join(dir).to_string_lossy());
+        }
+    }
+    sources
+}
+
+fn exists_only_below_root(path: &Path) -> bool {
+    !path.as_os_str().is_empty() && !path.exists() && Path::new("/").join(path).exists()
 }
 
 /// Whether this is the working directory of some version of the official image.

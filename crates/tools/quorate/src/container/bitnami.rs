@@ -5,6 +5,7 @@
 //! names the settings that fix this, and does not apply them itself: the other variables of that
 //! image, such as those for authentication, need the operator's attention too.
 
+use crate::config_sources::DATABASE_DIRS;
 use config::properties;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -94,7 +95,7 @@ fn is_bare_address(entry: &str) -> bool {
     !entry.contains('=') && parts.len() >= 3 && is_port(parts[1]) && is_port(parts[2])
 }
 
-fn directory_setting(zoo_cfg: &[u8], key: &str) -> Option<PathBuf> {
+pub(super) fn directory_setting(zoo_cfg: &[u8], key: &str) -> Option<PathBuf> {
     let entries = properties::read("zoo.cfg", zoo_cfg).entries;
     let entry = entries.iter().rfind(|entry| entry.key == key)?;
     Some(PathBuf::from(entry.value.trim()))
@@ -118,8 +119,6 @@ fn has_file(dir: &Path, prefix: &str) -> bool {
 /// The volume of Bitnami's image is this directory, or its subdirectory `zookeeper`.
 const VOLUME_ROOT: &str = "/bitnami";
 const DATA_DIR: &str = "/bitnami/zookeeper/data";
-const DATABASE_DIRS: [&str; 4] =
-    ["version-2", "raft/version-2", "paxos/version-2", "totem/version-2"];
 const MANUAL: &str = "See docs/operating/bitnami.md.";
 
 #[cfg(test)]
