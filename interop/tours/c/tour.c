@@ -107,7 +107,14 @@ static int before_3_9;
 static char root[64];
 
 static zhandle_t *join(struct ear *ear, const clientid_t *id) {
+#ifdef HAVE_OPENSSL_H
+    const char *dir = getenv("TOUR_TLS");
+    char files[1024];
+    snprintf(files, sizeof files, "%s/tour.crt,%s/tour.crt,%s/tour.key,unused", dir, dir, dir);
+    zhandle_t *zh = zookeeper_init_ssl(hosts, files, listen_up, TIMEOUT_MS, id, ear, 0);
+#else
     zhandle_t *zh = zookeeper_init(hosts, listen_up, TIMEOUT_MS, id, ear, 0);
+#endif
     if (!zh) {
         printf("FAIL zookeeper_init: %s\n", strerror(errno));
         exit(1);

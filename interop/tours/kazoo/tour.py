@@ -24,6 +24,7 @@ from kazoo.security import ACL, OPEN_ACL_UNSAFE, make_acl, make_digest_acl
 
 sys.path.append(str(Path(__file__).resolve().parents[2] / "support"))
 from harness import Tally
+from kazoo_tls import use_tls_in_all_clients
 
 WAIT = 15
 tally = Tally()
@@ -381,6 +382,8 @@ def main(arguments: list[str]) -> int:
     if len(arguments) not in (1, 2):
         sys.exit("usage: tour.py HOST:PORT [3.8|3.9]")
     logging.disable()  # the client warns when the tour takes over its session
+    if "TOUR_TLS" in os.environ:
+        use_tls_in_all_clients()
     Tour(arguments[0], arguments[1] if len(arguments) == 2 else "3.9").run()
     print(tally)
     return 1 if tally.failed else 0

@@ -150,7 +150,13 @@ fn full_tier_steps(commit: u64) -> Result<Vec<Step>> {
         step("upgrade", ".ci/previous-releases && cargo xtask ignored upgrade")
             .with_binary(BinaryProfile::Test),
         step("upgrade-agents", UPGRADE_AGENTS).with_binary(BinaryProfile::Test),
+        step("programs-1.0", "interop/releases/old-programs \"$QUORATE_BIN\" 1.0")
+            .with_binary(BinaryProfile::Test),
+        step("programs-1.1", "interop/releases/old-programs \"$QUORATE_BIN\" 1.1")
+            .with_binary(BinaryProfile::Test),
         step("zookeeper-3.9", "cargo xtask ignored zookeeper-3.9").with_binary(BinaryProfile::Test),
+        step("tls-timing", "interop/zookeeper/tls-timing \"$QUORATE_BIN\"")
+            .with_binary(BinaryProfile::Test),
         step("lab-all", "interop/pages/lab/browser \"$QUORATE_BIN\" --all")
             .with_binary(BinaryProfile::Test),
         step(
@@ -185,7 +191,7 @@ fn full_tier_steps(commit: u64) -> Result<Vec<Step>> {
         step("counts", "cargo xtask counts"),
         step("installed", "interop/deployment/install"),
         step("features", ".ci/features"),
-        step("api", ".ci/api 7b95caa && .ci/api 19ecdff3 && .ci/api f15539c9"),
+        step("api", ".ci/api 7b95caa && .ci/api 19ecdff3 && .ci/api f15539c9 && .ci/api 1bce80c0"),
         step("plain-clone", format!(".ci/plain-clone {TEST_COMMAND}")),
         step("benches", "cd benches && cargo clippy --quiet --locked --all-targets -- -D warnings"),
         step("dependencies", ".ci/dependencies"),
