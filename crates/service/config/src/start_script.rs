@@ -99,7 +99,16 @@ fn unused_variable_warnings(evaluator: &ScriptEvaluator<'_>, read: &[&str]) -> V
             text: format!("{name} is ignored, because there is no JMX; {METRICS_HINT}"),
         })
     });
-    flags.chain(ports).collect()
+    flags.chain(ports).chain(log_setting_warning(evaluator)).collect()
+}
+
+/// Only for a script, because the container's entrypoint warns about its own environment.
+fn log_setting_warning(evaluator: &ScriptEvaluator<'_>) -> Option<Warning> {
+    let value = evaluator.variable_value("ZOO_LOG4J_PROP");
+    let at = value.into_iter().find(|fragment| fragment.at.line.is_some())?.at;
+    let text = "ZOO_LOG4J_PROP is ignored, as are log4j.properties and logback.xml; set the level \
+                with QUORATE_LOG, and the name of the file that zkServer.sh writes with ZOO_LOG_FILE";
+    Some(Warning { at, text: text.to_owned() })
 }
 
 /// Evaluates the scripts. Returns the variables that hold a client's JVM flags, and warnings about

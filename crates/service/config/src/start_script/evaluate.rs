@@ -34,6 +34,9 @@ pub(super) struct ScriptEvaluator<'a> {
     script: Arc<str>,
     /// The nesting depth of `if`, `{`, `(` and similar constructs.
     depth: i32,
+    /// The nesting depth of `case`, which does not count as a condition: servers depend on flags
+    /// in a `case` being applied, and some of those flags turn authentication on.
+    case_depth: u32,
 }
 
 impl<'a> ScriptEvaluator<'a> {
@@ -52,6 +55,7 @@ impl<'a> ScriptEvaluator<'a> {
             copies_left: COPIED_MAX_BYTES,
             script: Arc::from(""),
             depth: 0,
+            case_depth: 0,
         };
         for (path, bytes) in scripts {
             match bytes {
@@ -72,7 +76,9 @@ impl<'a> ScriptEvaluator<'a> {
     }
 
     fn evaluate_script(&mut self, path: &str, bytes: &[u8]) {
-        (self.script, self.depth) = (Arc::from(path), 0);
+        self.script = Arc::from(path);
+        self.depth = 0;
+        self.case_depth = 0;
         if bytes.len() > FILE_SIZE_MAX_BYTES {
             let wrong = format!("it is larger than {FILE_SIZE_MAX_BYTES} bytes");
             return self.warn_of_script(path, &wrong);
@@ -145,11 +151,19 @@ impl<'a> ScriptEvaluator<'a> {
         while let Some((word, rest)) = words.split_first() {
             match literal_text(word) {
                 "if" | "while" | "until" | "{" => self.depth += 1,
-                "for" | "case" | "select" => {
+                "case" => {
+                    self.case_depth += 1;
+                    return &[];
+                }
+                "esac" => {
+                    self.case_depth = self.case_depth.saturating_sub(1);
+                    return &[];
+                }
+                "for" | "select" => {
                     self.depth += 1;
                     return &[];
                 }
-                "fi" | "done" | "esac" | "}" => {
+                "fi" | "done" | "}" => {
                     self.depth = (self.depth - 1).max(0);
                     return &[];
                 }
@@ -179,6 +193,10 @@ impl<'a> ScriptEvaluator<'a> {
             let value = if is_certain { fragments } else { unknown() };
             self.variables.insert(name.to_owned(), value);
         } else if is_certain {
+            if self.case_depth > 0 && self.changes_properties(name, &fragments) {
+                let text = "read although the pattern of its case is not checked";
+                self.warn(line, format!("{name}: {text}; {LITERAL_FLAGS_HINT}"));
+            }
             self.warn_of_unknown_text(name, &fragments);
             self.variables.insert(name.to_owned(), fully_known_words(&fragments));
         } else {
@@ -241,16 +259,18 @@ impl<'a> ScriptEvaluator<'a> {
 
     /// Warns about flags that a conditional assignment would add or remove.
     fn warn_of_conditional_flags(&mut self, line: u32, name: &str, fragments: &[LocatedText]) {
-        let properties = |fragments: &[LocatedText]| -> Vec<flags::LocatedWord> {
-            flags::split_into_words(fragments).into_iter().filter(could_set_a_property).collect()
-        };
-        let before = self.copy_variable_value(name).unwrap_or_default();
-        if properties(fragments) != properties(&before) {
+        if self.changes_properties(name, fragments) {
             let text = format!(
                 "{name}: not read, because it depends on a condition; {LITERAL_FLAGS_HINT}"
             );
             self.warn(line, text);
         }
+    }
+
+    /// Whether this value has other `-D` flags than the variable has now.
+    fn changes_properties(&mut self, name: &str, fragments: &[LocatedText]) -> bool {
+        let before = self.copy_variable_value(name).unwrap_or_default();
+        property_words(fragments) != property_words(&before)
     }
 
     fn warn_of_command(&mut self, line: u32, name: &str, words: &[ShellWord]) {
@@ -327,6 +347,10 @@ fn literal_text(word: &ShellWord) -> &str {
         [(_, WordPart::Text(text))] => text,
         _ => "",
     }
+}
+
+fn property_words(fragments: &[LocatedText]) -> Vec<flags::LocatedWord> {
+    flags::split_into_words(fragments).into_iter().filter(could_set_a_property).collect()
 }
 
 fn could_set_a_property(word: &flags::LocatedWord) -> bool {

@@ -87,10 +87,12 @@ fn ineffective_flags_cause_warnings() {
         ("SERVER_JVMFLAGS", "-javaagent:/jmx.jar=secret @/more -Xmx1g"),
         ("JVMFLAGS", "-Dcom.sun.management.jmxremote.port=9999"),
     ];
-    let loaded = load(&environment, &[(JAVA_ENV, "JMXPORT=9999")]).expect("valid");
+    let loaded = load(&environment, &[(JAVA_ENV, "JMXPORT=9999\nZOO_LOG4J_PROP=INFO,ROLLINGFILE")])
+        .expect("valid");
     let warnings: String = loaded.warnings.iter().map(|warning| format!("{warning}\n")).collect();
     expect![[r#"
         /conf/java.env line 1: JMXPORT is ignored, because there is no JMX; quorate.jmxExporterNames=true serves the JMX exporter's metrics to Prometheus
+        /conf/java.env line 2: ZOO_LOG4J_PROP is ignored, as are log4j.properties and logback.xml; set the level with QUORATE_LOG, and the name of the file that zkServer.sh writes with ZOO_LOG_FILE
         KAFKA_OPTS: not read: if its flags are meant for this server, pass them in SERVER_JVMFLAGS
         JAVA_OPTS: not read: if its flags are meant for this server, pass them in SERVER_JVMFLAGS
         SERVER_JVMFLAGS: -javaagent:/jmx.jar is not loaded, because there is no JVM; quorate.jmxExporterNames=true serves the JMX exporter's metrics to Prometheus
@@ -233,12 +235,12 @@ fn shell_syntax_without_an_effect_causes_no_warning() {
 }
 
 #[test]
-fn flags_in_a_case_depend_on_a_condition() {
+fn flags_in_a_case_are_read_with_a_warning() {
     check(
         "case $A in\n a) JVMFLAGS=-Dzookeeper.snapCount=7;;\nesac",
         expect![[r#"
-        /conf/java.env line 2: JVMFLAGS: not read, because it depends on a condition; write such flags literally, or pass them in the environment
-        snapCount=5"#]],
+            /conf/java.env line 2: JVMFLAGS: read although the pattern of its case is not checked; write such flags literally, or pass them in the environment
+            snapCount=7"#]],
     );
 }
 
