@@ -3,11 +3,11 @@
 //! That directory is the only place that both always share, also across containers and systemd's
 //! sandboxes, and only the server's user or root can create files in it. But `zip`, `copytree` and
 //! Ansible fail on a directory that contains a socket. So the socket exists only while a command
-//! connects: the command takes a shared lock on an empty file, and the server, which checks that
+//! connects: the command takes a shared lock on a file, and the server, which checks that
 //! lock periodically, listens until the lock is released. A lock also works on a read-only mount.
 
 use std::fs::{self, File, Permissions};
-use std::io::{self, ErrorKind};
+use std::io::{self, ErrorKind, Write};
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -36,7 +36,9 @@ impl ControlListener {
     /// If the files cannot be created, as on a file system without sockets.
     pub fn create(dir: &Path) -> io::Result<ControlListener> {
         let _ = fs::remove_file(dir.join(REQUEST_FILE));
-        let request_file = File::create_new(dir.join(REQUEST_FILE))?;
+        let mut request_file = File::create_new(dir.join(REQUEST_FILE))?;
+        // Clean-up jobs remove empty files. On a full disk, the file works without its text.
+        let _ = request_file.write_all(b"Local commands lock this file to reach the server.\n");
         let control = ControlListener { dir: dir.to_owned(), request_file, listener: None };
         // The operator should learn of a failure now, and not from the first backup.
         listen(dir)?;
@@ -92,7 +94,9 @@ pub fn connect_to_control_socket(dir: &Path) -> io::Result<UnixStream> {
     let server_user = request_file.metadata()?.uid();
     let started = Instant::now();
     while started.elapsed() < RESPONSE_TIME_MAX {
-        if request_file.try_lock_shared().is_ok() {
+        // The server's own lock is brief. It also listens while another program holds the lock.
+        let is_overdue = started.elapsed() > ControlListener::CHECK_PERIOD;
+        if request_file.try_lock_shared().is_ok() || is_overdue {
             match connect_to_user(dir, server_user) {
                 Err(error) if is_not_listening(&error) => {}
                 result => return result,
@@ -148,7 +152,7 @@ fn with_socket_path<T>(dir: &Path, open: impl Fn(&Path) -> io::Result<T>) -> io:
     }
 }
 
-/// The empty file that a command locks. It exists while the server runs, and after a kill.
+/// The file that a command locks. It exists while the server runs, and after a kill.
 const REQUEST_FILE: &str = "quorate.control";
 const RETRY_PAUSE: Duration = Duration::from_millis(1);
 /// How long a command waits for the socket, which never appears if the server was killed.
@@ -156,7 +160,7 @@ const RESPONSE_TIME_MAX: Duration = Duration::from_secs(5);
 
 #[cfg(test)]
 mod tests {
-    use super::{CONTROL_SOCKET, ControlListener, connect_to_control_socket};
+    use super::{CONTROL_SOCKET, ControlListener, REQUEST_FILE, connect_to_control_socket};
     use std::io::{ErrorKind, Read, Write};
     use std::os::unix::net::{UnixListener, UnixStream};
     use std::path::Path;
@@ -193,6 +197,21 @@ mod tests {
         drop(server);
         assert_eq!(std::fs::read_dir(&dir).unwrap().count(), 0);
         assert_eq!(connect_to_control_socket(&dir).unwrap_err().kind(), ErrorKind::NotFound);
+    }
+
+    #[test]
+    fn another_programs_lock_keeps_no_command_out() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut server = ControlListener::create(dir.path()).unwrap();
+        let other = std::fs::File::open(dir.path().join(REQUEST_FILE)).unwrap();
+        other.lock().unwrap();
+        thread::scope(|scope| {
+            let command = scope.spawn(|| read_greeting(dir.path()));
+            while !command.is_finished() {
+                server.accept_waiting(greet).unwrap();
+            }
+            assert_eq!(command.join().unwrap(), "hello");
+        });
     }
 
     #[test]
