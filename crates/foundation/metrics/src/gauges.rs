@@ -46,8 +46,8 @@ gauges! {
                 "Probability that a new connection is refused, 0 to 1.",
             outstanding_tls_handshake: i64 = "TLS handshakes in progress.",
             auth_failed_count: i64 = "Connections whose authentication failed.",
-            non_mtls_remote_conn_count: i64 = "Remote connections without a client certificate.",
-            non_mtls_local_conn_count: i64 = "Local connections without a client certificate.",
+            non_mtls_remote_conn_count: i64 = "Remote connections without TLS, since the start.",
+            non_mtls_local_conn_count: i64 = "Local connections without TLS, since the start.",
             global_sessions: i64 = "Global sessions.",
             local_sessions: i64 = "Local sessions.",
         }

@@ -9,7 +9,7 @@ use crate::{Distribution, Gauges, Metrics, Summary, TrafficStats, java_double};
 pub struct ServerInfoLines<'a> {
     /// The full version, as `srvr` shows it.
     pub version: &'a str,
-    /// `standalone`, `leader`, `follower`, `observer` or `read-only`.
+    /// `standalone`, `leader`, `follower`, `observer`, `read-only`, or `looking` while not serving.
     pub server_state: &'a str,
     /// The state and phase of an ensemble member, such as `following - broadcast`.
     pub peer_state: Option<&'a str>,

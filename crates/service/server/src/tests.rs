@@ -209,6 +209,17 @@ fn four_letter_words_report_the_server_state() {
 }
 
 #[test]
+fn cons_keeps_the_last_xid_after_a_ping() {
+    let server = TestServer::start(&[]);
+    let mut client = Client::open(server.address);
+    client.create("/a", b"");
+    client.send_frame(&[(-2_i32).to_be_bytes(), OpCode::Ping.number().to_be_bytes()].concat());
+    client.answer().unwrap();
+    let cons = word(server.address, b"cons");
+    assert!(cons.contains("lop=PING,") && cons.contains(",lcxid=0x1,"), "{cons}");
+}
+
+#[test]
 fn metrics_reflect_client_activity() {
     let server = TestServer::start(&[]);
     let mut key = Client::open(server.address);

@@ -19,7 +19,7 @@ pub struct Stats {
     pub sent: u64,
     /// The operation that was answered last.
     pub last_op: Option<OpCode>,
-    /// The xid that was answered last; -1 if none.
+    /// The xid that was answered last, other than that of a ping; -1 if none.
     pub last_xid: i32,
     /// The zxid of the last reply; -1 if there was none since the counts were reset.
     pub last_zxid: Zxid,
@@ -150,7 +150,10 @@ impl Stats {
 
     fn record_request(&mut self, op: OpCode, xid: i32, zxid: Zxid, latency: Duration, now: Time) {
         self.last_op = Some(op);
-        self.last_xid = xid;
+        // Pings have a negative xid, and parsers of `cons` expect `lcxid` to stay.
+        if xid >= 0 {
+            self.last_xid = xid;
+        }
         self.last_zxid = zxid;
         self.last_latency = latency;
         self.last_response = now;

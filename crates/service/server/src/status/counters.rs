@@ -3,6 +3,7 @@
 
 use keeper::{ConnectionCounters, LatencySummary};
 use metrics::{Distributions, Metrics, SizeStats, TotemRingGauges, TrafficStats};
+use std::net::IpAddr;
 use std::time::Duration;
 
 /// The counters of one thread.
@@ -11,6 +12,10 @@ pub(crate) struct ThreadCounters {
     pub(crate) traffic: TrafficStats,
     pub(crate) metrics: Metrics,
     pub(crate) auth_failures: u64,
+    /// Connections without TLS that were accepted from a loopback address.
+    pub(crate) local_plaintext_connections: i64,
+    /// The same from other addresses.
+    pub(crate) remote_plaintext_connections: i64,
     /// Commits that exceeded the warning threshold.
     pub(crate) slow_syncs: u64,
     /// Sizes of the proposals that this server made as leader.
@@ -26,9 +31,19 @@ impl ThreadCounters {
         self.traffic.merge(&other.traffic);
         self.metrics.merge(&other.metrics);
         self.auth_failures += other.auth_failures;
+        self.local_plaintext_connections += other.local_plaintext_connections;
+        self.remote_plaintext_connections += other.remote_plaintext_connections;
         self.slow_syncs += other.slow_syncs;
         self.proposal_sizes.merge(&other.proposal_sizes);
         self.ring = self.ring.or(other.ring);
+    }
+
+    pub(crate) fn count_plaintext_connection(&mut self, client: IpAddr) {
+        if client.to_canonical().is_loopback() {
+            self.local_plaintext_connections += 1;
+        } else {
+            self.remote_plaintext_connections += 1;
+        }
     }
 
     /// Adds a connection's activity since its tally was last taken.

@@ -139,6 +139,17 @@ fn a_four_letter_word_is_answered_over_tls() {
 }
 
 #[test]
+fn only_plaintext_connections_count_as_without_mtls() {
+    let authority = TestCa::new();
+    let server = start(&authority, &[SECOND_PORT]);
+    let _secure = open(secure_address(&server), authority.options("client"));
+    drop(Client::open(server.address));
+    let metrics = word(server.address, b"mntr");
+    assert!(metrics.contains("zk_non_mtls_local_conn_count\t2\n"), "{metrics}");
+    assert!(metrics.contains("zk_non_mtls_remote_conn_count\t0\n"), "{metrics}");
+}
+
+#[test]
 fn certificate_subject_is_an_acl_identity() {
     let authority = TestCa::new();
     let superuser = ("X509AuthenticationProvider.superUser", "CN=boss");

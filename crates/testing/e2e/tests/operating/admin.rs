@@ -3,7 +3,7 @@
 
 use anyhow::{Context, Result, bail, ensure};
 use e2e::ensemble::Ensemble;
-use e2e::operator::wait_within;
+use e2e::operator::{wait_until, wait_within};
 use e2e::play::Client;
 use e2e::program::{Request, RequestField};
 use e2e::servers::{Config, Server, ServerKind, reference_kind};
@@ -239,6 +239,25 @@ fn admin_commands_of_members_match_zookeeper() -> Result<()> {
     let is_unready = || Ok(ask(admin[0], "GET", "/readyz", "", &[])?.status == 503);
     wait_within(Duration::from_secs(30), "it is not ready", is_unready)?;
     assert_eq!(ask(admin[0], "GET", "/livez", "", &[])?.status, 200);
+    Ok(())
+}
+
+#[test]
+fn monitor_reports_an_error_without_a_quorum() -> Result<()> {
+    let members = [(); 3].map(|()| (OURS, PeerType::Participant));
+    let config = Config::from_lines(&["tickTime=500", "initLimit=20", "syncLimit=10"]);
+    let (mut ensemble, admin) = Ensemble::with_roles(&members, config)?.with_admin_servers();
+    ensemble.start(0)?;
+    let monitor = || get(admin[0], "monitor")?.json();
+    wait_until("it has recovered its data", || Ok(monitor()?["znode_count"].is_number()))?;
+    let alone = monitor()?;
+    ensure!(alone["server_state"] == "looking" && alone["error"].is_string(), "{alone}");
+    ensure!(alone["uptime"].is_null(), "{alone}");
+    ensemble.start(1)?;
+    ensemble.start(2)?;
+    ensemble.wait_until_all_serve()?;
+    let serving = monitor()?;
+    ensure!(serving["error"].is_null() && serving["uptime"].is_number(), "{serving}");
     Ok(())
 }
 

@@ -4,6 +4,7 @@ use super::ServerView;
 use crate::process::environment;
 use crate::process::sync::lock;
 use crate::status::counters::ThreadCounters;
+use four_letter_words::ServerMode;
 use metrics::{Gauges, Metrics, MetricsReport, QuotaGauges, ServerInfoLines, TrafficStats};
 use std::sync::atomic::Ordering;
 
@@ -42,14 +43,17 @@ impl ServerView {
     /// Copies all metrics. Each lock is held only while one thread's counters are copied.
     #[must_use]
     pub fn metrics_snapshot(&self) -> MetricsSnapshot {
+        let counters = self.service.counters();
         let ThreadCounters { traffic, mut metrics, auth_failures, proposal_sizes, ring, .. } =
-            self.service.counters();
+            counters;
         metrics.counters.digest_mismatches_count = self.service.shared.tree().digest_mismatches();
         let differing = self.role_status.as_ref().and_then(|status| status.differing_settings());
         let gauges = Gauges {
             differing_settings_count: (differing.as_ref())
                 .map(|names| i64::try_from(names.len()).unwrap_or(i64::MAX)),
             auth_failed_count: i64::try_from(auth_failures).unwrap_or(i64::MAX),
+            non_mtls_local_conn_count: counters.local_plaintext_connections,
+            non_mtls_remote_conn_count: counters.remote_plaintext_connections,
             leader: self.leader_gauges(proposal_sizes),
             quorum_size: self.voter_count(),
             ring,
@@ -59,7 +63,7 @@ impl ServerView {
         };
         MetricsSnapshot {
             version: self.service.settings.version.clone(),
-            server_state: self.serving_mode().name(),
+            server_state: self.mode.map_or("looking", ServerMode::name),
             peer_state: self.peer_state(),
             observer_master_id: self.observer_master_id(),
             ensemble_identity: self.role_status.as_ref().and_then(|status| status.ensemble_id()),

@@ -147,6 +147,9 @@ impl ConnectionTask {
         stream: ClientStream,
         remote: SocketAddr,
     ) -> ConnectionTask {
+        if matches!(stream, ClientStream::Plain(_)) {
+            lock(&worker.counters).count_plaintext_connection(remote.ip());
+        }
         let now = server_state.clock.now();
         let keeper = &server_state.settings.keeper;
         let entry = server_state

@@ -1,7 +1,7 @@
 //! Commands about the process and its settings. They also run while the server is not serving
 //! clients.
 
-use super::CommandInput;
+use super::{CommandInput, is_serving};
 use crate::admin::json::{Json, JsonObject};
 use four_letter_words::{NOT_SERVING, ServerDataSource};
 use metrics::MetricValue;
@@ -40,6 +40,11 @@ pub(super) fn monitor(asked: &mut CommandInput<'_>) -> JsonObject {
         };
         all.push((name.to_owned(), value));
     });
+    if !is_serving(Some(facts)) {
+        // Zabbix's template reports an outage when it gets no uptime.
+        all.retain(|(name, _)| name != "uptime");
+        all.push(("error".to_owned(), Json::from(NOT_SERVING)));
+    }
     all.into_iter().collect()
 }
 
