@@ -29,10 +29,10 @@ FROM_PARENTS = {
 Values = Mapping[str, object]
 
 
-def bitnami_fields(*claims: str) -> dict[str, object]:
+def bitnami_fields(*claims: str, **claim_fields: str) -> dict[str, object]:
     """The immutable fields of the StatefulSet in the release `zk` of Bitnami's ZooKeeper chart 13."""
     labels = {"name": "zookeeper", "instance": "zk", "component": "zookeeper"}
-    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "8Gi"}}}
+    claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "8Gi"}}, **claim_fields}
     return {
         "serviceName": "zk-zookeeper-headless",
         "podManagementPolicy": "Parallel",

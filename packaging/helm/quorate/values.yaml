@@ -19,7 +19,8 @@ fromBitnami: false
 commonLabels: {}
 
 serviceAccount:
-  create: false
+  # Null means false, but true with fromBitnami.
+  create: null
   # Empty for the StatefulSet's name with `create`, and otherwise for the namespace's default.
   name: ""
   annotations: {}
@@ -47,12 +48,12 @@ config: {}
 
 # Names of Secrets with tls.crt, tls.key and ca.crt, as cert-manager writes them.
 tls:
-  # Clients then connect to port 2281.
+  # Clients then connect to port 2281, or to 3181 with fromBitnami.
   clientSecret: ""
-  # need, want or none
-  clientAuth: need
-  # Whether the plaintext port 2181 also stays open.
-  keepPlainPort: false
+  # need, want or none. Empty means need, but with fromBitnami, `tls.client.auth` or else none.
+  clientAuth: ""
+  # Whether the plaintext port 2181 also stays open. Null means false, but true with fromBitnami.
+  keepPlainPort: null
   # Any certificate from this CA can join the ensemble, so do not use the clients' CA.
   memberSecret: ""
 
@@ -104,7 +105,7 @@ grafanaDashboard:
   labels: {}
 
 # limits.memory is the server's memory budget. By default, an installation gets 2Gi or the request,
-# whichever is larger, and an upgrade keeps the servers' limit.
+# whichever is larger, and an upgrade keeps the servers' limit. A lower limit also lowers these requests.
 resources:
   requests: {cpu: 500m, memory: 512Mi}
 clusterDomain: cluster.local

@@ -7,7 +7,7 @@ diagnosticMode.enabled: {advice: use maintenance}
 dnsConfig: {advice: remove it}
 dnsPolicy: {advice: remove it, except: [ClusterFirst]}
 existingConfigmap: {advice: put its keys into config}
-extraDeploy: {advice: apply these objects separately}
+extraDeploy: {advice: "apply these objects separately; if they are installed, first annotate them with helm.sh/resource-policy=keep"}
 extraEnvVars: {advice: "use config for settings of the server, and extraEnv for other variables"}
 extraEnvVarsCM: {advice: "use config for settings of the server, and extraEnv for other variables"}
 extraEnvVarsSecret: {advice: "use config for settings of the server, and extraEnv for other variables"}
@@ -16,7 +16,6 @@ image.digest: {advice: append the digest to image.tag}
 initContainers: {advice: remove it}
 lifecycleHooks: {advice: remove it}
 metrics.enabled: {advice: "metrics are always on port 7000; use serviceMonitor"}
-networkPolicy.enabled: {advice: apply a NetworkPolicy separately}
 nodeAffinityPreset.type: {advice: use affinity}
 persistence.dataLogDir.existingClaim: {advice: bind its volume to a claim data-log-NAME-0}
 persistence.dataLogDir.selector: {advice: create the claims data-log-NAME-N yourself}
@@ -26,13 +25,10 @@ podAffinityPreset: {advice: use affinity}
 podAntiAffinityPreset: {advice: use affinity, except: [soft]}
 schedulerName: {advice: remove it}
 service.clusterIP: {advice: create a second Service}
-service.disableBaseClientPort: {advice: tls.clientSecret closes the plaintext port}
 service.extraPorts: {advice: create a second Service}
 service.headless.servicenameOverride: {advice: remove it, except: [headless]}
 service.type: {advice: create a second Service, except: [ClusterIP]}
 sidecars: {advice: remove it}
-tls.client.enabled: {advice: use tls.clientSecret}
-tls.quorum.enabled: {advice: use tls.memberSecret}
 updateStrategy.rollingUpdate: {advice: remove it}
 updateStrategy.type: {advice: remove it, except: [RollingUpdate]}
 zooServers: {advice: put the server.N keys into config}

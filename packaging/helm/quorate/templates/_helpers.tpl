@@ -1,10 +1,30 @@
+{{/* The pods' ports. With fromBitnami, they stay as they were, so clients reach old and new pods alike. */}}
 {{- define "quorate.clientPorts" -}}
-{{- if or (not .Values.tls.clientSecret) .Values.tls.keepPlainPort }}
+{{- $keepsPlainPort := .Values.tls.keepPlainPort }}
+{{- if not (kindIs "bool" $keepsPlainPort) }}
+  {{- $keepsPlainPort = and .Values.fromBitnami (not (.Values.service).disableBaseClientPort) }}
+{{- end }}
+{{- if or (not .Values.tls.clientSecret) $keepsPlainPort }}
 client: 2181
 {{- end }}
 {{- if .Values.tls.clientSecret }}
-client-tls: 2281
+client-tls: {{ if .Values.fromBitnami }}{{ (.Values.containerPorts).tls | default 3181 }}{{ else }}2281{{ end }}
 {{- end }}
+{{- end }}
+
+{{/* The Services' ports for those of quorate.clientPorts. */}}
+{{- define "quorate.servicePorts" -}}
+{{- $ports := include "quorate.clientPorts" . | fromYaml }}
+{{- if and .Values.fromBitnami .Values.tls.clientSecret }}
+  {{- $_ := set $ports "client-tls" (((.Values.service).ports).tls | default 3181) }}
+{{- end }}
+{{- toYaml $ports }}
+{{- end }}
+
+{{- define "quorate.clientAuth" -}}
+{{- $default := "need" }}
+{{- if .Values.fromBitnami }}{{ $default = (.Values.tls.client).auth | default "none" }}{{ end }}
+{{- .Values.tls.clientAuth | default $default }}
 {{- end }}
 
 {{/* The Secrets that are mounted below /secrets. */}}
@@ -48,7 +68,7 @@ jaas: {{ quote . }}
   {{- $_ := set $keys "secureClientPort" (get $ports "client-tls") }}
   {{- $_ := set $keys "ssl.keyStore.location" "/secrets/clients/tls.crt,/secrets/clients/tls.key" }}
   {{- $_ := set $keys "ssl.trustStore.location" "/secrets/clients/ca.crt" }}
-  {{- $_ := set $keys "ssl.clientAuth" $values.tls.clientAuth }}
+  {{- $_ := set $keys "ssl.clientAuth" (include "quorate.clientAuth" .) }}
   {{- $_ := set $keys "client.certReload" true }}
 {{- end }}
 {{- if $values.tls.memberSecret }}

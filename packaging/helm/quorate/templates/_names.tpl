@@ -52,10 +52,41 @@ quorate/{{ .Release.Namespace }}/{{ .Release.Name }}
 {{- if include "quorate.isZooKeeperSubchart" . }}/{{ .Chart.Name }}{{ end }}
 {{- end }}
 
-{{/* Empty for the namespace's default account. */}}
+{{/* With `configuration`, Bitnami's pods mount a ConfigMap that has the StatefulSet's name. */}}
+{{- define "quorate.configName" -}}
+{{ include "quorate.name" . }}{{ if .Values.fromBitnami }}-quorate{{ end }}
+{{- end }}
+
+{{/* Takes a list of the context and an object. Not empty if this chart or its predecessor installed it. */}}
+{{- define "quorate.isOwnObject" -}}
+{{- $top := first . }}
+{{- $release := dig "metadata" "annotations" "meta.helm.sh/release-name" "" (last .) }}
+{{- $app := dig "metadata" "labels" "app.kubernetes.io/name" "" (last .) }}
+{{- if and (eq $release $top.Release.Name) (eq $app (include "quorate.appName" $top)) }}true{{ end }}
+{{- end }}
+
+{{/* Not empty if the chart creates the account, which Bitnami's does by default. */}}
+{{- define "quorate.createsServiceAccount" -}}
+{{- $create := (.Values.serviceAccount).create }}
+{{- if kindIs "bool" $create | ternary $create .Values.fromBitnami }}true{{ end }}
+{{- end }}
+
+{{/*
+Empty for the namespace's default account. Kubernetes keeps a StatefulSet's account if an update
+only omits it, so `default` must be named when Helm deletes the previous one.
+*/}}
 {{- define "quorate.serviceAccountName" -}}
-{{- $account := .Values.serviceAccount | default dict }}
-{{- if $account.name }}{{ $account.name }}{{ else if $account.create }}{{ include "quorate.name" . }}{{ end }}
+{{- $previous := include "quorate.installed" . | fromJson | dig "template" "spec" "serviceAccountName" "default" }}
+{{- if (.Values.serviceAccount).name }}
+  {{- .Values.serviceAccount.name }}
+{{- else if include "quorate.createsServiceAccount" . }}
+  {{- include "quorate.name" . }}
+{{- else if .Values.fromBitnami -}}
+  default
+{{- else if ne $previous "default" }}
+  {{- $account := lookup "v1" "ServiceAccount" .Release.Namespace $previous }}
+  {{- if or (not $account) (include "quorate.isOwnObject" (list . $account)) }}default{{ end }}
+{{- end }}
 {{- end }}
 
 {{- define "quorate.selector" -}}

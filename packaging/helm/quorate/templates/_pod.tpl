@@ -93,7 +93,7 @@ volumeMounts:
 {{/* The volumes of a server or a maintenance pod, except for its data. */}}
 {{- define "quorate.memberVolumes" -}}
 - name: config
-  configMap: {name: {{ include "quorate.name" . }}}
+  configMap: {name: {{ include "quorate.configName" . }}}
 - name: scratch
   emptyDir: {}
 {{- range $use, $secret := include "quorate.secrets" . | fromYaml }}

@@ -53,6 +53,9 @@
   "data" (coalesce .Values.storage.size $persistence.size (.Values.fromBitnami | default false | ternary "8Gi" "10Gi"))
   "data-log" (($persistence.dataLogDir).size | default "8Gi")
 }}
+{{- $classes := list $persistence.storageClass $global.storageClass }}
+{{- /* Bitnami's chart prefers the global value, and claims cannot change. */}}
+{{- if .Values.fromBitnami }}{{ $classes = reverse $classes }}{{ end }}
 {{- if include "quorate.isPersistent" . }}
 {{- range include "quorate.volumeNames" . | fromJsonArray }}
 - metadata:
@@ -65,7 +68,7 @@
     {{- end }}
   spec:
     accessModes: {{ $persistence.accessModes | default (list "ReadWriteOnce") | toJson }}
-    {{- with coalesce $.Values.storage.className $persistence.storageClass $global.storageClass $global.defaultStorageClass }}
+    {{- with coalesce $.Values.storage.className (first $classes) (last $classes) $global.defaultStorageClass }}
     storageClassName: {{ eq . "-" | ternary "" . | quote }}
     {{- end }}
     resources:
@@ -75,11 +78,33 @@
 {{- end }}
 {{- end }}
 
-{{/* The bytes of a Kubernetes quantity, such as 1.5Gi or 3e9. */}}
-{{- define "quorate.bytes" -}}
-{{- $units := dict "" 1 "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 }}
+{{/* The number in a Kubernetes quantity, such as 250m, 1.5Gi or 3e9. */}}
+{{- define "quorate.quantity" -}}
+{{- $units := dict
+  "" 1 "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50
+}}
 {{- $unit := regexFind "[A-Za-z]*$" (toString .) }}
-{{- mulf (toString . | trimSuffix $unit) (get $units $unit) | int64 }}
+{{- mulf (toString . | trimSuffix $unit) (get $units $unit) }}
+{{- end }}
+
+{{- define "quorate.bytes" -}}
+{{- include "quorate.quantity" . | float64 | int64 }}
+{{- end }}
+
+{{/* The value `resources`. Helm adds the requests of values.yaml, which must yield to a lower limit. */}}
+{{- define "quorate.resources" -}}
+{{- $resources := .Values.resources | default dict | deepCopy }}
+{{- range $name, $default := dict "cpu" "500m" "memory" "512Mi" }}
+  {{- $request := get ($resources.requests | default dict) $name | default 0 }}
+  {{- $limit := get ($resources.limits | default dict) $name }}
+  {{- if and $limit (gt (include "quorate.quantity" $request | float64) (include "quorate.quantity" $limit | float64)) }}
+    {{- if ne (toString $request) $default }}
+      {{- fail (printf "resources.requests.%s exceeds resources.limits.%s" $name $name) }}
+    {{- end }}
+    {{- $_ := set $resources.requests $name $limit }}
+  {{- end }}
+{{- end }}
+{{- toJson $resources }}
 {{- end }}
 
 {{/*
@@ -87,7 +112,7 @@ A server's resources, with a default memory limit. Installed servers keep their 
 lack of one, because their data may not fit into the default.
 */}}
 {{- define "quorate.serverResources" -}}
-{{- $resources := .Values.resources | default dict | deepCopy }}
+{{- $resources := include "quorate.resources" . | fromJson }}
 {{- $limit := "2Gi" }}
 {{- with include "quorate.installed" . | fromJson }}
   {{- $limit = first .template.spec.containers | dig "resources" "limits" "memory" "" }}
@@ -156,8 +181,15 @@ WARNING: global.{{ . }} has no effect on a release that was installed without zo
     {{- if hasKey (get $values . | default dict) $label }}{{ fail (printf "%s cannot replace %s" . $label) }}{{ end }}
   {{- end }}
 {{- end }}
-{{- if and ($values.serviceAccount).annotations (not ($values.serviceAccount).create) }}
+{{- if and ($values.serviceAccount).annotations (not (include "quorate.createsServiceAccount" .)) }}
   {{- fail "serviceAccount.annotations needs serviceAccount.create" }}
+{{- end }}
+{{- if and $values.fromBitnami ($values.serviceAccount).name (not (include "quorate.createsServiceAccount" .)) }}
+  {{- $account := lookup "v1" "ServiceAccount" .Release.Namespace $values.serviceAccount.name }}
+  {{- $isKept := eq (dig "metadata" "annotations" "helm.sh/resource-policy" "" $account) "keep" }}
+  {{- if and (include "quorate.isOwnObject" (list . $account)) (not $isKept) }}
+    {{- fail "the upgrade would delete the service account: set serviceAccount.create=true" }}
+  {{- end }}
 {{- end }}
 {{- if and (include "quorate.isZooKeeperSubchart" .) (ne $name (include "quorate.untruncatedName" .)) }}
   {{- fail (printf "the parent chart would not find the truncated name %s: set fullnameOverride" $name) }}

@@ -1,7 +1,7 @@
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: {{ include "quorate.name" . }}
+  name: {{ include "quorate.configName" . }}
   labels: {{- include "quorate.labels" . | nindent 4 }}
 data:
   zoo.cfg: |

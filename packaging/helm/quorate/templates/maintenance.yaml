@@ -14,7 +14,7 @@ spec:
   terminationGracePeriodSeconds: 1
   containers:
     - args: [{{ include "quorate.idOptions" $ }}, sleep, infinity]
-      resources: {{ toJson $.Values.resources }}
+      resources: {{ include "quorate.resources" $ }}
       {{- include "quorate.memberContainer" $ | nindent 6 }}
         {{- if $hasBackups }}
         - {name: backups, mountPath: /backups, readOnly: true}

@@ -1,3 +1,4 @@
+{{- $podPorts := include "quorate.clientPorts" . | fromYaml -}}
 apiVersion: v1
 kind: Service
 metadata:
@@ -6,8 +7,8 @@ metadata:
 spec:
   selector: {{- include "quorate.selector" . | nindent 4 }}
   ports:
-    {{- range $name, $port := include "quorate.clientPorts" . | fromYaml }}
-    - {name: {{ $name }}, port: {{ $port }}}
+    {{- range $name, $port := include "quorate.servicePorts" . | fromYaml }}
+    - {name: {{ $name }}, port: {{ $port }}, targetPort: {{ get $podPorts $name }}}
     {{- end }}
 ---
 apiVersion: v1
@@ -21,8 +22,8 @@ spec:
   publishNotReadyAddresses: true
   selector: {{- include "quorate.selector" . | nindent 4 }}
   ports:
-    {{- range $name, $port := include "quorate.clientPorts" . | fromYaml }}
-    - {name: {{ $name }}, port: {{ $port }}}
+    {{- range $name, $port := include "quorate.servicePorts" . | fromYaml }}
+    - {name: {{ $name }}, port: {{ $port }}, targetPort: {{ get $podPorts $name }}}
     {{- end }}
     - {name: quorum, port: 2888}
     - {name: election, port: 3888}
