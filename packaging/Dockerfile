@@ -22,12 +22,14 @@ ARG ZOOKEEPER_VERSION=3.9.5
 WORKDIR /apache-zookeeper-${ZOOKEEPER_VERSION}-bin
 
 # The base image's dpkg skips /usr/share/doc, which has the licences of the linked crates.
+# Bitnami's user 1001 is in group 0, and must be able to write zoo.cfg.
 # Bitnami's chart runs /entrypoint.sh, but its settings and probes would not work.
 COPY quorate.deb /tmp/
 RUN groupadd --gid 1000 zookeeper \
  && useradd --uid 1000 --gid zookeeper --no-create-home zookeeper \
  && dpkg --path-include='/usr/share/doc/quorate/*' -i /tmp/quorate.deb && rm /tmp/quorate.deb \
- && install -d -o zookeeper -g zookeeper /conf /data /datalog /logs . bin conf lib \
+ && install -d -o zookeeper -g zookeeper /data /datalog /logs . bin conf lib \
+ && install -d -o zookeeper -g root -m 775 /conf \
  && ln -s /usr/bin/zk*.sh bin \
  && printf '#!/bin/bash\nexec quorate container "$@"\n' >/docker-entrypoint.sh \
  && printf '#!/bin/sh\necho "%s" >&2\nexit 2\n' >/entrypoint.sh \

@@ -7,6 +7,7 @@
 //! that script's.
 
 mod bitnami;
+mod bitnami_security;
 mod ignored;
 
 pub(crate) use ignored::warn_about_ignored_settings;
@@ -134,7 +135,8 @@ fn prepare_container(arguments: &Arguments) -> Result<Command, String> {
     Ok(command)
 }
 
-/// Fails if the server would miss the data or the ensemble that it had with Bitnami's image.
+/// Fails if the server would miss the data, the ensemble or the protection that it had with
+/// Bitnami's image.
 fn refuse_bitnami_setup(places: &Directories) -> Result<(), String> {
     let generated = places.config.join("zoo.cfg");
     let existing = named_config().into_iter().chain([generated]).find_map(|it| fs::read(it).ok());
@@ -146,6 +148,12 @@ fn refuse_bitnami_setup(places: &Directories) -> Result<(), String> {
     let zoo_cfg = existing.unwrap_or_else(|| generate_zoo_cfg(&env_variable).into_bytes());
     if let Some(data) = bitnami::UnusedData::find(&zoo_cfg) {
         refusals.extend(data.refuse_empty_start().err());
+    }
+    // On other data, these settings only cause warnings, because deployments of Quorate have them.
+    if bitnami::is_data_dir_taken_over(&zoo_cfg) {
+        let names = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+        let variables = names.filter_map(|name| Some((name.clone(), env_variable(&name)?)));
+        refusals.extend(bitnami_security::check(&zoo_cfg, &variables.collect()).err());
     }
     if refusals.is_empty() { Ok(()) } else { Err(refusals.join("\n")) }
 }
@@ -256,12 +264,19 @@ fn generate_zoo_cfg(variable: EnvLookup<'_>) -> String {
         .map(|(key, name, default)| format!("{key}={}", value(name, default)))
         .to_vec();
     let servers = value("ZOO_SERVERS", "server.1=localhost:2888:3888;2181");
-    lines.extend(servers.split_whitespace().map(str::to_owned));
+    let extra = value("ZOO_CFG_EXTRA", "");
+    let has_port = extra.contains("clientPort=") || extra.contains("secureClientPort=");
+    if bitnami::is_single_server(&servers) && !has_port {
+        // Bitnami's image runs such a server standalone. The official image cannot start it.
+        lines.push("clientPort=2181".to_owned());
+    } else {
+        lines.extend(servers.split_whitespace().map(str::to_owned));
+    }
     let allowed = value("ZOO_4LW_COMMANDS_WHITELIST", "");
     if !allowed.is_empty() {
         lines.push(format!("4lw.commands.whitelist={allowed}"));
     }
-    lines.extend(value("ZOO_CFG_EXTRA", "").split_whitespace().map(str::to_owned));
+    lines.extend(extra.split_whitespace().map(str::to_owned));
     lines.join("\n") + "\n"
 }
 
@@ -384,6 +399,20 @@ mod tests {
         let end = "server.1=a:1:2;3\nserver.2=b:1:2;3\nserver.3=c:1:2;3\n\
                    4lw.commands.whitelist=ruok, mntr\nengine=raft\nsnapCount=5\n";
         assert!(with.ends_with(end), "{with}");
+    }
+
+    #[test]
+    fn a_single_server_in_bitnamis_syntax_gets_a_port_unless_it_has_one() {
+        for (extra, is_added) in
+            [("", true), ("clientPort=7", false), ("secureClientPort=7", false)]
+        {
+            let zoo_cfg = generate_zoo_cfg(&|name| match name {
+                "ZOO_SERVERS" => Some("zookeeper:2888:3888".to_owned()),
+                "ZOO_CFG_EXTRA" => Some(extra.to_owned()),
+                _ => None,
+            });
+            assert_eq!(zoo_cfg.contains("clientPort=2181"), is_added, "{zoo_cfg}");
+        }
     }
 
     #[test]

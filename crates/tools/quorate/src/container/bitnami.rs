@@ -23,8 +23,7 @@ impl UnusedData {
     pub(super) fn find(zoo_cfg: &[u8]) -> Option<UnusedData> {
         let own = directory_setting(zoo_cfg, "dataDir")?;
         let own_log = directory_setting(zoo_cfg, "dataLogDir").unwrap_or_else(|| own.clone());
-        // A volume from /bitnami/zookeeper or /bitnami may now be mounted at our data directory.
-        for path in [PathBuf::from(DATA_DIR), own.join("data"), own.join("zookeeper/data")] {
+        for path in possible_data_dirs(&own) {
             let is_used = is_same_directory(&path, &own) || is_same_directory(&path, &own_log);
             if has_database(&path) && !is_used {
                 return Some(UnusedData { path, own });
@@ -54,6 +53,27 @@ impl UnusedData {
     }
 }
 
+/// The volume was mounted at one of three levels, and may now be at another one, or at `own`.
+fn possible_data_dirs(own: &Path) -> Vec<PathBuf> {
+    let mut mounts = Vec::from_iter(Path::new(DATA_DIR).ancestors().take(3));
+    mounts.push(own);
+    if own.starts_with(VOLUME_ROOT) {
+        mounts.push(Path::new(super::DATA_DIR));
+    }
+    let mut dirs = Vec::new();
+    for mount in mounts {
+        dirs.extend([mount.to_owned(), mount.join("data"), mount.join("zookeeper/data")]);
+    }
+    dirs
+}
+
+/// Whether the `dataDir` of this `zoo.cfg` has the place or the owner that Bitnami's image gives it.
+pub(super) fn is_data_dir_taken_over(zoo_cfg: &[u8]) -> bool {
+    let Some(own) = directory_setting(zoo_cfg, "dataDir") else { return false };
+    let database = own.join("version-2").metadata();
+    own.starts_with(VOLUME_ROOT) || database.is_ok_and(|about| about.uid() == USER_ID)
+}
+
 /// The directory of Bitnami's image that the server with this `zoo.cfg` ignores. An empty volume
 /// counts, because its owner expects the data to be stored there.
 pub(super) fn ignored_directory(zoo_cfg: &[u8]) -> Option<PathBuf> {
@@ -71,7 +91,7 @@ pub(super) fn ignored_directory(zoo_cfg: &[u8]) -> Option<PathBuf> {
 /// Fails if `ZOO_SERVERS` lists an ensemble as `HOST:PORT:PORT[:ROLE][::ID]`. In `zoo.cfg`, these
 /// would be unknown keys, and each member would run alone.
 pub(super) fn check_servers(servers: &str) -> Result<(), String> {
-    let entries = Vec::from_iter(servers.split([',', ';', ' ', '\n']).filter(|it| !it.is_empty()));
+    let entries = server_entries(servers);
     if entries.len() < 2 || !entries.iter().all(|entry| is_bare_address(entry)) {
         return Ok(());
     }
@@ -89,6 +109,15 @@ pub(super) fn check_servers(servers: &str) -> Result<(), String> {
     ))
 }
 
+/// Whether `ZOO_SERVERS` has one entry, in the syntax of Bitnami's image.
+pub(super) fn is_single_server(servers: &str) -> bool {
+    matches!(server_entries(servers).as_slice(), [entry] if is_bare_address(entry))
+}
+
+fn server_entries(servers: &str) -> Vec<&str> {
+    servers.split([',', ';', ' ', '\n']).filter(|it| !it.is_empty()).collect()
+}
+
 fn is_bare_address(entry: &str) -> bool {
     let is_port = |text: &str| text.parse::<u16>().is_ok();
     let parts = Vec::from_iter(entry.split(':'));
@@ -102,7 +131,7 @@ pub(super) fn directory_setting(zoo_cfg: &[u8], key: &str) -> Option<PathBuf> {
 }
 
 /// Compares inodes, because one volume can be mounted twice.
-fn is_same_directory(left: &Path, right: &Path) -> bool {
+pub(super) fn is_same_directory(left: &Path, right: &Path) -> bool {
     let (Ok(left), Ok(right)) = (left.metadata(), right.metadata()) else { return false };
     (left.dev(), left.ino()) == (right.dev(), right.ino())
 }
@@ -119,7 +148,9 @@ fn has_file(dir: &Path, prefix: &str) -> bool {
 /// The volume of Bitnami's image is this directory, or its subdirectory `zookeeper`.
 const VOLUME_ROOT: &str = "/bitnami";
 const DATA_DIR: &str = "/bitnami/zookeeper/data";
-const MANUAL: &str = "See docs/operating/bitnami.md.";
+pub(super) const CONFIG_DIR: &str = "/opt/bitnami/zookeeper/conf";
+const USER_ID: u32 = 1001;
+pub(super) const MANUAL: &str = "See docs/operating/bitnami.md.";
 
 #[cfg(test)]
 mod tests {

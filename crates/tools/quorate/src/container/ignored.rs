@@ -57,7 +57,11 @@ fn ignored_files(config_dir: &Path) -> impl Iterator<Item = (PathBuf, &'static s
     // These directories are empty in the image, so any file in them was added by the user.
     let homes = entries("/".into()).filter(|dir| is_zookeeper_home(dir));
     let jars = homes.flat_map(|home| entries(home.join("lib"))).map(|path| (path, JAVA_HINT));
-    logging.into_iter().filter(|(path, _)| path.exists()).chain(jars)
+    let mut mounted = Vec::new();
+    if !bitnami::is_same_directory(config_dir, bitnami::CONFIG_DIR.as_ref()) {
+        mounted.extend(entries(bitnami::CONFIG_DIR.into()).map(|path| (path, BITNAMI_HINT)));
+    }
+    logging.into_iter().filter(|(path, _)| path.exists()).chain(jars).chain(mounted)
 }
 
 fn entries(dir: PathBuf) -> impl Iterator<Item = PathBuf> {
@@ -80,6 +84,7 @@ const JAVA_VARIABLES: [(&str, &str); 3] =
 const LOG_HINT: &str = "set the log level with QUORATE_LOG";
 const MEMORY_HINT: &str = "set a memory limit on the container";
 const JAVA_HINT: &str = "it cannot load Java classes";
+const BITNAMI_HINT: &str = "it does not search Bitnami's directory; see docs/operating/bitnami.md";
 const VARIABLES_HINT: &str = "`quorate container --help` lists the supported variables";
 
 #[cfg(test)]
