@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Sequence
+from collections.abc import Awaitable, Sequence
 from typing import Protocol
 
 from quorate._errors import BranchEndedError
@@ -51,16 +51,21 @@ class Asyncpg(Postgres):
 
     async def _open(self, begin: list[str]) -> None:
         async def finish(error: object, *_: object) -> None:
-            with self._closing_on_failure():
-                await (transaction.rollback() if error else transaction.commit())
+            await self._close_on_failure(transaction.rollback() if error else transaction.commit())
 
         was_writable = await self._make_session_read_only(self._connection.get_server_pid(), self.execute)
         transaction = self._connection.transaction()
         # After an interrupted start, asyncpg would take every later transaction for a nested one.
-        with self._closing_on_failure():
-            await transaction.start()
+        await self._close_on_failure(transaction.start())
         self._block.push_async_exit(finish)
         await self._run(*begin, *[READ_WRITE] if was_writable else [], GUARD)
+
+    async def _close_on_failure(self, step: Awaitable[None]) -> None:
+        try:
+            await step
+        except BaseException:
+            self._close()
+            raise
 
     async def _rows(self, query: str) -> Sequence[Sequence[object]]:
         return await self._connection.fetch(query)

@@ -49,6 +49,12 @@ class Barrier:
 
     async def handle(self, work: Callable[[], object]) -> int:
         try:
+            return await self._handle(work)
+        finally:
+            await self.close()  # a signal may have interrupted the first call
+
+    async def _handle(self, work: Callable[[], object]) -> int:
+        try:
             try:
                 is_new = await self.open()
             except LateTryError:

@@ -155,11 +155,11 @@ class OpenTransaction:
             await work.begin(statements)
             if self.outcome != "open":
                 raise TransactionError("the block has ended")  # noqa: TRY301
+            self._all.append(work)
+            self._open[key] = database, work
         except BaseException:
             await work.release(False)
             raise
-        self._all.append(work)
-        self._open[key] = database, work
 
     async def _add_branch(self, database: str, work: Work) -> Statements:
         answer = _checked(await self._ask("branches", {"database": database, "branch": str(next(self._numbers))}))
@@ -227,7 +227,10 @@ class OpenTransaction:
         await work.end()
 
     async def fail(self, error: BaseException) -> None:
-        """Ends the block after any exception. A signal handler can raise one at any point of the commit."""
+        """Ends the block after any exception. A signal handler can raise one at any point of the commit.
+
+        It can also interrupt this method while that handles another exception, so blocks call it twice.
+        """
         if self.outcome == "open":
             await self._abort()
             return

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 from collections.abc import Awaitable, Callable
 
 from django.conf import settings
-from django.db import connections, transaction
+from django.db import Error, connections, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.utils.connection import ConnectionProxy
 
@@ -28,14 +29,24 @@ class Django(Owner):
             raise ValueError("the Django connection belongs to another thread")
         blocks = self._wrapper.atomic_blocks if self._wrapper.in_atomic_block else []
         self.is_nested = bool(blocks) and all(getattr(block, "_from_testcase", False) for block in blocks)
-        if not self.is_nested and (self._wrapper.in_atomic_block or not self._wrapper.get_autocommit()):
+        if not self.is_nested and (self._wrapper.in_atomic_block or not await self._connect()):
             raise ValueError(
                 "the Django connection has an open transaction: leave atomic() first, "
                 "or use quorate.django.atomic_request for a view under ATOMIC_REQUESTS"
             )
-        # This runs Django's health check, which may replace the connection.
-        self._wrapper.cursor().close()
         return self._wrapper.connection
+
+    async def _connect(self) -> bool:
+        """Returns whether Django is in autocommit mode."""
+        try:
+            if is_autocommit := self._wrapper.get_autocommit():
+                # This runs Django's health check, which may replace the connection.
+                self._wrapper.cursor().close()
+        except BaseException:
+            # Django would keep a connection on which it has not yet switched autocommit on.
+            await self.discard(False)
+            raise
+        return is_autocommit
 
     async def admit(self, driver: Driver) -> None:
         if self.is_nested and not driver.is_nested:
@@ -65,13 +76,30 @@ class Django(Owner):
         self._is_finished = True
 
     async def release(self, has_committed: bool) -> None:
-        del vars(self._wrapper)["connect"]
-        self._wrapper.execute_wrappers.remove(self._execute)
-        # In a TestCase the hooks stay where captureOnCommitCallbacks() finds them.
-        if has_committed and not self.is_nested:
-            self.hooks += [hook for _, hook, *_ in self._wrapper.run_on_commit]
-            self._wrapper.run_on_commit = []
+        self._detach(has_committed)
         self._atomic.__exit__(None if has_committed else AbortedError, None, None)
+        if self._wrapper.in_atomic_block and not self.is_nested:
+            raise RuntimeError("an inner atomic() has not ended")
+
+    async def discard(self, has_committed: bool) -> None:
+        self._detach(has_committed)
+        if self.is_nested:
+            return  # closing would end the test's transaction
+        wrapper = self._wrapper
+        # Inside atomic(), close() would keep Django from reconnecting. connect() resets the rest of the state.
+        wrapper.in_atomic_block = wrapper.closed_in_transaction = wrapper.needs_rollback = False
+        # The driver may have closed the connection already. Django forgets it in any case.
+        with contextlib.suppress(Error):
+            wrapper.close()
+
+    def _detach(self, has_committed: bool) -> None:
+        vars(self._wrapper).pop("connect", None)
+        if self._execute in self._wrapper.execute_wrappers:
+            self._wrapper.execute_wrappers.remove(self._execute)
+        # In a TestCase the hooks stay where captureOnCommitCallbacks() finds them.
+        if has_committed and not self.is_nested and self._wrapper.run_on_commit:
+            self.hooks = [hook for _, hook, *_ in self._wrapper.run_on_commit]
+            self._wrapper.run_on_commit = []
 
     def _execute(self, execute: Callable[[object, object, object, object], object], *arguments: object) -> object:
         if self._is_finished or self._driver.has_left_transaction():

@@ -47,6 +47,10 @@ class Driver(abc.ABC):
     @abc.abstractmethod
     async def is_in_transaction(self) -> bool: ...
 
+    @abc.abstractmethod
+    def is_closed(self) -> bool:
+        """Whether the connection is known to be closed. It needs no round trip."""
+
     def has_left_transaction(self) -> bool:
         """Whether the next statement is known to run outside the transaction. It needs no round trip."""
         return False
@@ -68,7 +72,10 @@ class Driver(abc.ABC):
 
     @abc.abstractmethod
     async def abandon(self) -> None:
-        """Rolls back what is not prepared, or closes the connection, which has the same effect."""
+        """Rolls back what is not prepared, or closes the connection, which has the same effect.
+
+        It may follow a call of any method that was interrupted at any point, including itself.
+        """
 
     @abc.abstractmethod
     async def execute(self, statement: str) -> int:

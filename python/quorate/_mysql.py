@@ -7,16 +7,21 @@ XA, which Galera and most proxies lack. It has a savepoint instead, which any la
 from __future__ import annotations
 
 import contextlib
+import functools
 import uuid
-from collections.abc import Mapping, Sequence
-from typing import Protocol
+from collections.abc import Callable, Mapping, Sequence
+from typing import Protocol, TypeVar
 
 from quorate._driver import ENDED, Cursor, Driver, Statements
 from quorate._errors import AbortedError, BranchEndedError
 from quorate._mysql_writes import Writes
 
+_T = TypeVar("_T")
+
 
 class Connection(Protocol):
+    Error: type[Exception]
+
     def autocommit(self, value: bool, /) -> None: ...
     def get_autocommit(self) -> bool: ...
     def cursor(self) -> Cursor: ...
@@ -31,6 +36,8 @@ class MySql(Driver):
     def __init__(self, connection: Connection) -> None:
         self._connection = connection
         self._restore = contextlib.ExitStack()
+        self._replaced_methods: list[str] = []
+        self._is_closed = False
         self._writes = Writes()
         self._attempts: int | None = None
         self._expects_commit = False
@@ -40,6 +47,9 @@ class MySql(Driver):
         self._run("DO 0")
         return bool(getattr(self._connection, "server_status", 0) & _IN_TRANSACTION)
 
+    def is_closed(self) -> bool:
+        return self._is_closed
+
     def local_statements(self) -> Statements:
         if self.is_nested:
             return Statements(begin=[_GUARD], check=[_RELEASE_GUARD, _GUARD], prepare=[_RELEASE_GUARD])
@@ -48,13 +58,13 @@ class MySql(Driver):
         return Statements(begin=[start], check=[end], prepare=[f"{commit} ONE PHASE"], abandon=[end, rollback])
 
     async def begin(self) -> None:
-        self._prevent_reconnection()
+        self._guard_connection()
         if self.statements:
             self._run(*self.statements.begin)
             return
         # After a deadlock or a rollback, a later write must not commit by itself.
         self._restore.callback(self._connection.autocommit, self._connection.get_autocommit())
-        self._connection.autocommit(False)
+        self._exchange(lambda: self._connection.autocommit(False))
         self._run("BEGIN", _GUARD)
         self._restore.callback(self._run, "SET SESSION TRANSACTION READ WRITE")
         self._run("SET SESSION TRANSACTION READ ONLY")
@@ -81,16 +91,16 @@ class MySql(Driver):
 
     async def abandon(self) -> None:
         statements = self.statements.abandon if self.statements else ["DO 0", "ROLLBACK"]
-        # MySQL refuses the first statement after a deadlock, but still needs the others.
-        with contextlib.suppress(Exception):
+        try:
             self._run(*statements[:1])
+        except self._connection.Error:
+            pass  # MySQL refuses the first statement after a deadlock, but still needs the others
+        except Exception:
+            self._close()  # MariaDB would accept the others without having rolled back
         self._finish(statements[1:])
 
     async def execute(self, statement: str) -> int:
-        with contextlib.closing(self._connection.cursor()) as cursor:
-            cursor.execute(statement)
-            # An unbuffered cursor does not know how many rows it will return.
-            return len(cursor.fetchall()) if cursor.description else cursor.rowcount
+        return self._exchange(lambda: self._count_rows(statement))
 
     async def insert_if_new(self, table_and_values: str) -> bool:
         return await self.execute(f"INSERT IGNORE INTO {table_and_values}") == 1
@@ -110,8 +120,10 @@ class MySql(Driver):
     async def may_have_written(self) -> bool:
         return not self._writes.are_all_void and (self._attempts is None or self._count_attempts() != self._attempts)
 
-    def _prevent_reconnection(self) -> None:
-        """ping() would connect again, and later statements would run outside the transaction."""
+    def _guard_connection(self) -> None:
+        query = self._connection.query
+        self._replace("query", lambda *arguments, **options: self._exchange(lambda: query(*arguments, **options)))
+        # ping() would connect again, and later statements would run outside the transaction.
         self._replace("connect", _refuse_to_connect)
         self._replace("_connect", _refuse_to_connect)  # its name in PyMySQL 0.6
 
@@ -129,12 +141,13 @@ class MySql(Driver):
         try:
             with contextlib.suppress(Exception):
                 self._run(*statements)
+                self._remove_replacements()
                 self._restore.close()
                 is_clean = True
         finally:
             if not is_clean:
                 # Close first, because switching autocommit on would commit.
-                for clean_up in (self._connection.close, self._restore.close):
+                for clean_up in (self._close, self._remove_replacements, self._restore.close):
                     with contextlib.suppress(Exception):
                         clean_up()
 
@@ -144,16 +157,49 @@ class MySql(Driver):
         self.was_rolled_back = not self._expects_commit
 
     def _replace(self, method: str, replacement: object) -> None:
+        self._replaced_methods.append(method)
         setattr(self._connection, method, replacement)
-        self._restore.callback(self._remove_replacement, method)
+
+    def _remove_replacements(self) -> None:
+        for method in self._replaced_methods:
+            self._remove_replacement(method)
+        self._replaced_methods.clear()
 
     def _remove_replacement(self, method: str) -> None:
-        delattr(self._connection, method)
+        with contextlib.suppress(AttributeError):
+            delattr(self._connection, method)
 
     def _run(self, *statements: str) -> None:
         for statement in statements:
-            with contextlib.closing(self._connection.cursor()) as cursor:
-                cursor.execute(statement)
+            self._exchange(functools.partial(self._count_rows, statement))
+
+    def _count_rows(self, statement: str) -> int:
+        cursor = self._connection.cursor()
+        cursor.execute(statement)
+        # An unbuffered cursor does not know how many rows it will return.
+        count = len(cursor.fetchall()) if cursor.description else cursor.rowcount
+        # After a failure, closing would raise an error that hides the first one.
+        cursor.close()
+        return count
+
+    def _exchange(self, request: Callable[[], _T]) -> _T:
+        """Closes the connection if an exception leaves a response unread, which the next statement would receive."""
+        try:
+            return request()
+        except BaseException as error:
+            if not self._is_in_sync_after(error):
+                self._close()
+            raise
+
+    def _is_in_sync_after(self, error: BaseException) -> bool:
+        """PyMySQL cannot tell, and may wait forever if it is not. It encodes a statement before it sends anything."""
+        return isinstance(error, (self._connection.Error, UnicodeEncodeError))
+
+    def _close(self) -> None:
+        self._is_closed = True
+        # After PyMySQL's close(), the program's own call would raise an error that hides the block's.
+        with contextlib.suppress(Exception):
+            getattr(self._connection, "_force_close", self._connection.close)()
 
 
 class MySqlClient(MySql):
@@ -174,13 +220,23 @@ class MySqlClient(MySql):
             return True
         return False
 
-    def _prevent_reconnection(self) -> None:
+    def _guard_connection(self) -> None:
         ping = self._connection.ping
         self._replace("ping", lambda *_: ping(False))
 
     def _remove_replacement(self, method: str) -> None:
         # The connection refuses delattr().
-        del vars(self._connection)[method]
+        vars(self._connection).pop(method, None)
+
+    def _is_in_sync_after(self, error: BaseException) -> bool:
+        """The C library refuses a statement while a response is unread."""
+        if isinstance(error, self._connection.Error):
+            return _code_of(error) != _OUT_OF_SYNC
+        try:
+            self._count_rows("DO 0")
+        except self._connection.Error:
+            return False
+        return True
 
 
 def _code_of(error: Exception) -> object:
@@ -202,5 +258,6 @@ _IN_TRANSACTION = 1
 _UNKNOWN_VARIABLE = 1193
 _NO_SUCH_SAVEPOINT = 1305
 _TRANSACTION_IN_PROGRESS = 1568
+_OUT_OF_SYNC = 2014
 _ROLLED_BACK = (1399, 1402, 1613, 1614)
 _WRITES = "SHOW SESSION STATUS WHERE Variable_name IN ('Handler_write', 'Handler_update', 'Handler_delete')"

@@ -47,3 +47,6 @@ class Owner:
 
     async def release(self, has_committed: bool) -> None:
         """Tells the ORM the outcome, after the driver's transaction has ended."""
+
+    async def discard(self, has_committed: bool) -> None:
+        """Makes the ORM leave its transaction and replace the connection, wherever `attach` or `release` has failed."""

@@ -11,10 +11,11 @@ from __future__ import annotations
 
 import abc
 import contextlib
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 
 from quorate._driver import ENDED, Driver, Statements
 from quorate._errors import AbortedError, BranchEndedError
+from quorate._sync import result
 
 
 class Postgres(Driver):
@@ -24,6 +25,8 @@ class Postgres(Driver):
     def __init__(self) -> None:
         #: Ends the driver's transaction, and then restores the connection's settings.
         self._block = contextlib.AsyncExitStack()
+        #: How many settings are not restored. With any, the connection could lose the program's later writes.
+        self._changed_settings = 0
         self._writes: dict[object, object] = {}
 
     @abc.abstractmethod
@@ -42,6 +45,9 @@ class Postgres(Driver):
 
     async def is_in_transaction(self) -> bool:
         return self.status() in (ACTIVE, IN_TRANSACTION, FAILED)
+
+    def is_closed(self) -> bool:
+        return self.status() == CLOSED
 
     def has_left_transaction(self) -> bool:
         return self.status() == IDLE
@@ -83,6 +89,8 @@ class Postgres(Driver):
         # The server's statements also close the cursor, but servers of earlier releases send none.
         await self.check([*(statements.release or ["CLOSE quorate_guard"]), *prepare])
         await self._block.aclose()
+        if self._changed_settings:
+            self._close()
         # A driver in autocommit mode does not end a transaction that the program has begun in SQL.
         if self.joined and self.status() == IN_TRANSACTION:
             await self._run("COMMIT")
@@ -92,7 +100,7 @@ class Postgres(Driver):
             with contextlib.suppress(Exception):
                 await self._block.__aexit__(AbortedError, AbortedError(), None)
         finally:
-            if self.status() != IDLE and not self.is_nested:
+            if not self._is_reusable() and not self.is_nested:
                 self._close()
 
     async def insert_if_new(self, table_and_values: str) -> bool:
@@ -108,6 +116,9 @@ class Postgres(Driver):
         tables = await self._rows(_WRITES)
         return not tables or any(is_locked and count != self._writes.get(table) for table, count, is_locked in tables)
 
+    def _is_reusable(self) -> bool:
+        return self.status() == IDLE and not self._changed_settings
+
     async def _run(self, *statements: str) -> None:
         await self.execute("; ".join(statements))
 
@@ -121,15 +132,11 @@ class Postgres(Driver):
 
         A pooler reports a `pid` of its own to the driver. There, the setting would reach other clients.
         """
-
-        async def restore() -> None:
-            # The transaction may have committed, so an exception would misreport it.
-            with contextlib.suppress(Exception), self._closing_on_failure():
-                await execute("SET default_transaction_read_only = off")
-
-        with self._closing_on_failure():
-            if has_changed := bool(await execute(f"{_SESSION_READ_ONLY} AND pg_backend_pid() = {pid}")):
-                self._block.push_async_callback(restore)
+        # The setting is unknown until the response arrives.
+        self._changed_settings += 1
+        if has_changed := bool(await execute(f"{_SESSION_READ_ONLY} AND pg_backend_pid() = {pid}")):
+            self._restore_later(lambda: execute("SET default_transaction_read_only = off"))
+        self._changed_settings -= 1
         return has_changed
 
     async def _set(self, connection: object, name: str, value: object) -> object:
@@ -141,23 +148,22 @@ class Postgres(Driver):
             else:
                 setattr(connection, name, value)
 
-        async def restore() -> None:
-            with self._closing_on_failure():
-                await assign(old)
-
         if (old := getattr(connection, name)) != value:
-            self._block.push_async_callback(restore)
+            self._restore_later(lambda: assign(old))
             await assign(value)
         return old
 
-    @contextlib.contextmanager
-    def _closing_on_failure(self) -> Iterator[None]:
-        """A connection that is left with unknown settings could lose the program's later writes."""
-        try:
-            yield
-        except BaseException:
-            self._close()
-            raise
+    def _restore_later(self, restore: Callable[[], object]) -> None:
+        """If `restore` fails or an interruption skips it, the end of the transaction closes the connection."""
+
+        async def attempt() -> None:
+            # The transaction may have committed, so an exception would misreport it.
+            with contextlib.suppress(Exception):
+                await result(restore())
+                self._changed_settings -= 1
+
+        self._changed_settings += 1
+        self._block.push_async_callback(attempt)
 
 
 IDLE, ACTIVE, IN_TRANSACTION, FAILED, CLOSED = range(5)

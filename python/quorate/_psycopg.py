@@ -73,6 +73,10 @@ class Psycopg(Postgres):
     async def _rows(self, query: str) -> Sequence[Sequence[object]]:
         return await result((await self._cursor(query)).fetchall())
 
+    def _is_reusable(self) -> bool:
+        # After an interrupted start of its transaction block, psycopg refuses every commit.
+        return super()._is_reusable() and not getattr(self._connection, "_num_transactions", 0)
+
     def _close(self) -> None:
         self._connection.pgconn.finish()
 
@@ -106,7 +110,7 @@ class Psycopg(Postgres):
                 run(self._run(GUARD))
             return done
 
-        self._block.callback(setattr, connection, "cursor_factory", base)
+        self._restore_later(lambda: setattr(connection, "cursor_factory", base))
         connection.cursor_factory = type(base.__name__, (base,), {"execute": execute, "__slots__": ()})
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 from collections.abc import Mapping, Sequence
 from typing import Protocol
 
@@ -41,7 +42,7 @@ class Psycopg2(Postgres):
         # In autocommit mode these are settings of the session, which psycopg2 resets when it leaves that mode.
         for name in ("isolation_level", "readonly", "deferrable") if connection.autocommit else ():
             if (value := getattr(connection, name)) is not None:
-                self._block.callback(setattr, connection, name, value)
+                self._restore_later(functools.partial(setattr, connection, name, value))
         await self._set(connection, "autocommit", False)
         was_writable = await self._make_session_read_only(connection.get_backend_pid(), self._execute_and_commit)
         read_only = await self._set(connection, "readonly", True)

@@ -9,8 +9,8 @@ from __future__ import annotations
 import contextlib
 import functools
 import weakref
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Mapping
-from typing import TypeVar, cast
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from typing import Protocol, TypeVar, cast
 
 import sqlalchemy
 from sqlalchemy import event, exc, util
@@ -21,10 +21,14 @@ from quorate._asyncpg import Asyncpg
 from quorate._driver import ENDED, Driver
 from quorate._errors import AbortedError, BranchEndedError
 from quorate._owner import Owner
-from quorate._postgres import CLOSED, Postgres
+from quorate._postgres import Postgres
 from quorate._sync import run
 
 _T = TypeVar("_T")
+
+
+class _Listener(Protocol):
+    def __call__(self, *arguments: object) -> None: ...
 
 
 class SqlAlchemy(Owner):
@@ -36,7 +40,9 @@ class SqlAlchemy(Owner):
         super().__init__(session)
         self._session, self._is_async = session, is_async
         self._listeners = contextlib.ExitStack()
-        self._has_ended = self._is_flushing = False
+        #: The attributes that `release` replaces, each with its object and its original value.
+        self._originals: list[tuple[object, str, object]] = []
+        self._is_attached = self._has_ended = self._is_flushing = self._must_expire = False
         self._deleted: list[object] = []
 
     async def connection(self) -> object:
@@ -92,6 +98,7 @@ class SqlAlchemy(Owner):
             util.await_only(end()) if self._is_async else run(end())
 
         self._driver, self._transaction = driver, self._session.get_transaction()
+        self._is_attached = True
         for target, name, listener in (
             (self._connection, "rollback", before_rollback),
             (self._connection, "before_cursor_execute", self._refuse_statements),
@@ -99,10 +106,22 @@ class SqlAlchemy(Owner):
             (self._session, "after_begin", self._refuse_other_connections),
             (self._session, "persistent_to_deleted", self._note_deletion),
         ):
-            event.listen(target, name, listener)
-            self._listeners.callback(event.remove, target, name, listener)
+            self._listen(target, name, listener)
         self._session.info[_ENLISTED] = True
-        self._listeners.callback(self._session.info.pop, _ENLISTED, None)
+
+    def _listen(self, target: object, name: str, listener: object) -> None:
+        def while_attached(*arguments: object) -> None:
+            # An interruption can skip the removal.
+            if self._is_attached:
+                cast("_Listener", listener)(*arguments)
+
+        event.listen(target, name, while_attached)
+        self._listeners.callback(event.remove, target, name, while_attached)
+
+    def _detach(self) -> None:
+        self._is_attached = False
+        self._session.info.pop(_ENLISTED, None)
+        self._listeners.close()
 
     def mark_savepoint(self) -> Callable[[], bool]:
         around, undone = set[SessionTransaction](), list[SessionTransaction]()
@@ -114,8 +133,7 @@ class SqlAlchemy(Owner):
         def note_rollback(_: Session) -> None:
             undone.extend(around & {self._session.get_nested_transaction()})
 
-        event.listen(self._session, "after_rollback", note_rollback)
-        self._listeners.callback(event.remove, self._session, "after_rollback", note_rollback)
+        self._listen(self._session, "after_rollback", note_rollback)
         return lambda: not undone
 
     def has_changes(self) -> bool:
@@ -132,40 +150,58 @@ class SqlAlchemy(Owner):
         await self._call(self._current()._prepare_impl)
 
     async def release(self, has_committed: bool) -> None:
-        self._listeners.close()
+        self._detach()
         # The adapter would not notice, and the pool would hand the closed connection out again.
-        is_lost = isinstance(self._driver, Asyncpg) and self._driver.status() == CLOSED
+        is_lost = isinstance(self._driver, Asyncpg) and self._driver.is_closed()
         if is_lost and not has_committed and not self._connection.closed:
             await self._call(self._connection.invalidate)
-        with self._postponed_hooks(has_committed):
-            try:
-                await self._call(self._session.commit if has_committed else self._session.rollback)
-            except Exception:
-                # Closing the session would detach its objects, and the program's later changes to them would be lost.
-                if transaction := self._session.get_transaction():
-                    self._session.expire_all()
-                    await self._call(transaction.close)
-                raise
+        self._postpone_hooks(has_committed)
+        await self._call(self._session.commit if has_committed else self._session.rollback)
+        self._restore_attributes()
 
-    @contextlib.contextmanager
-    def _postponed_hooks(self, has_committed: bool) -> Iterator[None]:
+    async def discard(self, has_committed: bool) -> None:
+        try:
+            self._detach()
+            await self._call(functools.partial(self._discard, has_committed))
+        finally:
+            self._restore_attributes()
+
+    def _discard(self, has_committed: bool) -> None:
+        # This comes first, because the end of the session's transaction returns the connection to the pool.
+        if not self._connection.closed and not self.is_nested:
+            self._connection.invalidate()
+        if not has_committed:
+            # It removes the new objects, but fails in some of the states that an interruption leaves.
+            with contextlib.suppress(Exception):
+                self._session.rollback()
+        # Closing the session would detach its objects, and the program's later changes to them would be lost.
+        if transaction := self._session.get_transaction():
+            self._session.expire_all()
+            transaction.close()
+
+    def _postpone_hooks(self, has_committed: bool) -> None:
         """SQLAlchemy calls the hooks while it ends a transaction, when the other sessions are not yet usable."""
 
         def postpone(listeners: list[Callable[[], object]], *arguments: object) -> None:
             self.hooks += [functools.partial(self._call, functools.partial(one, *arguments)) for one in listeners]
 
         session = self._session
-        with contextlib.ExitStack() as stack:
-            for name in _FINAL_EVENTS:
-                listeners = getattr(session.dispatch, name)
-                stack.callback(setattr, session.dispatch, name, listeners)
-                setattr(session.dispatch, name, functools.partial(postpone, list(listeners)))
-            # As in an ordinary commit, the hooks can read the objects without a query.
-            if has_committed and session.expire_on_commit:
-                stack.callback(setattr, session, "expire_on_commit", True)
-                stack.callback(self.hooks.append, functools.partial(self._call, self._expire_objects))
-                session.expire_on_commit = False
-            yield
+        for name in _FINAL_EVENTS:
+            self._replace(session.dispatch, name, functools.partial(postpone, list(getattr(session.dispatch, name))))
+        # As in an ordinary commit, the hooks can read the objects without a query.
+        if has_committed and session.expire_on_commit:
+            self._must_expire = True
+            self._replace(session, "expire_on_commit", False)
+
+    def _replace(self, target: object, name: str, value: object) -> None:
+        self._originals.append((target, name, getattr(target, name)))
+        setattr(target, name, value)
+
+    def _restore_attributes(self) -> None:
+        for target, name, value in self._originals:
+            setattr(target, name, value)
+        if self._must_expire:
+            self.hooks.append(functools.partial(self._call, self._expire_objects))
 
     def _expire_objects(self) -> None:
         """The postponed part of the commit. It keeps the changes that hooks have made since."""

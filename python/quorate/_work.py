@@ -1,4 +1,9 @@
-"""The work of one connection or session in a block, from its beginning to the outcome."""
+"""The work of one connection or session in a block, from its beginning to the outcome.
+
+A signal handler can raise an exception anywhere, also inside a driver or an ORM. So a step of the release counts as
+done only when it has returned, and the release is repeated after an exception. The repetition closes a connection that
+the first attempt has left in an unknown state, and makes its ORM discard it.
+"""
 
 from __future__ import annotations
 
@@ -25,6 +30,8 @@ class Work:
         self.owner = _owner_of(target, is_async)
         self._is_async = is_async
         self._is_attached = self._is_open = False
+        #: Whether the owner may be in another state than before `attach`.
+        self._is_owner_changed = False
 
     async def connect(self) -> None:
         """Rejects a connection whose transactions this package cannot control."""
@@ -33,10 +40,16 @@ class Work:
         if self.driver.is_async and not self._is_async:
             raise TypeError("an asyncio connection needs quorate.aio")
         self.driver.is_nested = self.owner.is_nested and _substitute.is_local()
-        await self.owner.admit(self.driver)
+        try:
+            await self.owner.admit(self.driver)
+        except BaseException:
+            if self.driver.is_closed():
+                await _log_failure(lambda: self.owner.discard(False), False)
+            raise
 
     async def begin(self, statements: Statements | None) -> None:
         self.driver.statements = self.driver.local_statements() if self.driver.is_nested else statements
+        self._is_owner_changed = True
         await self.owner.attach(self.driver, self.abandon)
         self._is_attached = self._is_open = True
         await self.driver.begin()
@@ -47,8 +60,8 @@ class Work:
 
     async def abandon(self) -> None:
         if self._is_open:
-            self._is_open = False
             await self.driver.abandon()
+            self._is_open = False
 
     async def release(self, has_committed: bool) -> None:
         await release_all([self], has_committed)
@@ -57,13 +70,37 @@ class Work:
         await self.abandon()
         if self._is_attached:
             self._is_attached = False
-            await _log_failure(lambda: self.owner.release(has_committed), has_committed)
+            await _log_failure(lambda: self._release_owner(has_committed), has_committed)
+        if self._is_owner_changed:
+            await _log_failure(lambda: self._discard(has_committed), has_committed)
+
+    async def _release_owner(self, has_committed: bool) -> None:
+        try:
+            await self.owner.release(has_committed)
+        except Exception:
+            # Once the exception is freed, finalizers can leave SQLAlchemy's transaction unable to close.
+            await self._discard(has_committed)
+            raise
+        self._is_owner_changed = False
+
+    async def _discard(self, has_committed: bool) -> None:
+        await self.owner.discard(has_committed)
+        self._is_owner_changed = False
 
 
 async def release_all(works: list[Work], has_committed: bool) -> None:
     """Runs the hooks last, because a hook may use any of the connections."""
+    try:
+        await _detach_all(works, has_committed)
+    except BaseException:
+        await _detach_all(works, has_committed)
+        raise
+    finally:
+        await _run_hooks(works, has_committed)
+
+
+async def _detach_all(works: list[Work], has_committed: bool) -> None:
     async with contextlib.AsyncExitStack() as stack:
-        stack.push_async_callback(_run_hooks, works, has_committed)
         for work in reversed(works):
             stack.push_async_callback(work.detach, has_committed)
 

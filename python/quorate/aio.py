@@ -43,13 +43,17 @@ class Coordinator:
         transaction = await self._client.begin(timeout, key, connect_timeout)
         calls: list[Coroutine[object, None, object]] = []
         try:
-            yield Transaction(transaction, calls)
-            if any(inspect.getcoroutinestate(call) == inspect.CORO_CREATED for call in calls):
-                raise TransactionError("a call of enlist(), step() or submit() was not awaited")  # noqa: TRY301
-            await transaction.prepare()
-            await shielded(transaction.commit(), transaction.grace)
+            try:
+                yield Transaction(transaction, calls)
+                if any(inspect.getcoroutinestate(call) == inspect.CORO_CREATED for call in calls):
+                    raise TransactionError("a call of enlist(), step() or submit() was not awaited")  # noqa: TRY301
+                await transaction.prepare()
+                await shielded(transaction.commit(), transaction.grace)
+            except BaseException as error:
+                await shielded(transaction.fail(error), transaction.grace)
+                raise
         except BaseException as error:
-            await shielded(transaction.fail(error), transaction.grace)
+            await transaction.fail(error)  # a signal may have interrupted the first call
             raise
 
     @contextlib.asynccontextmanager
@@ -66,12 +70,16 @@ class Coordinator:
         message = LocalMessage(self._client, connection)
         await message.prepare(steps, check, check_after, timeout)
         try:
-            await message.begin(key)
-            yield message.view
-            await message.flush()
-            await shielded(message.commit(), message.grace)
+            try:
+                await message.begin(key)
+                yield message.view
+                await message.flush()
+                await shielded(message.commit(), message.grace)
+            except BaseException as error:
+                await shielded(message.fail(error), message.grace)
+                raise
         except BaseException as error:
-            await shielded(message.fail(error), message.grace)
+            await message.fail(error)  # a signal may have interrupted the first call
             raise
 
     async def state(self, transaction: str) -> str:

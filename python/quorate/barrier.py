@@ -63,12 +63,15 @@ def barrier(connection: object, headers: Headers) -> Iterator[bool]:
     """
     call = Barrier(connection, headers, is_async=False)
     try:
-        if is_new := run(call.open()):
-            run(call.expect_writes())
-        yield is_new
-        if not call.was_rolled_back:
-            run(call.commit())
+        try:
+            if is_new := run(call.open()):
+                run(call.expect_writes())
+            yield is_new
+            if not call.was_rolled_back:
+                run(call.commit())
+        finally:
+            run(call.close())
     except getattr(sys.modules.get("psycopg"), "Rollback", ()):
         pass  # as in psycopg's own blocks
     finally:
-        run(call.close())
+        run(call.close())  # a signal may have interrupted the first call

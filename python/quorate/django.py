@@ -39,39 +39,52 @@ def atomic(*, key: str | None = None, using: Iterable[str] | None = None) -> Ite
     Inside another such block, it is a savepoint in each of these databases.
     """
     aliases = [using] if isinstance(using, str) else list(settings.QUORATE_DATABASES if using is None else using)
-    outer = next(filter(None, (vars(connections[alias]).get(_BLOCK) for alias in settings.QUORATE_DATABASES)), None)
-    if outer and (key is not None or any(_BLOCK not in vars(connections[alias]) for alias in aliases)):
-        raise ValueError(_CANNOT_NEST)
+    if outer := next(filter(None, map(_open_block, settings.QUORATE_DATABASES)), None):
+        if key is not None or not all(map(_open_block, aliases)):
+            raise ValueError(_CANNOT_NEST)
+        with _inner_block(outer, aliases):
+            yield outer
+        return
+    times = {"timeout": getattr(settings, "QUORATE_TIMEOUT", 30.0), "connect_timeout": _CONNECT_TIMEOUT}
+    block = settings.QUORATE_COORDINATOR.transaction(key=key, **times)
     tx = None
     try:
-        with _inner_block(outer, aliases) if outer else _outer_block(key, aliases) as tx:
+        with _django_errors(aliases), block as tx:
+            for alias in aliases:
+                vars(tx.enlist(settings.QUORATE_DATABASES[alias], connections[alias]))[_BLOCK] = tx
             yield tx
-    except Exception as error:
-        # A signal can also arrive after the coordinator's block has ended.
+            _check_inner_blocks(aliases)
+    except BaseException as error:
+        # A signal can also arrive just before the coordinator's block ends, or after it has ended.
         if tx is not None:
+            if tx.outcome == "open":
+                block.__exit__(type(error), error, error.__traceback__)
             raise_if_may_have_committed(tx.id, tx.outcome, error)
         raise
 
 
+def _open_block(alias: str) -> Transaction | None:
+    tx = cast("Transaction | None", vars(connections[alias]).get(_BLOCK))
+    return tx if tx and tx.outcome == "open" else None
+
+
 @contextlib.contextmanager
-def _outer_block(key: str | None, aliases: list[str]) -> Iterator[Transaction]:
+def _django_errors(aliases: list[str]) -> Iterator[None]:
+    """Deferred constraints fail at the end of the block, where programs expect Django's exceptions."""
     with contextlib.ExitStack() as stack:
-        # Deferred constraints fail at the end of the block, where programs expect Django's exceptions.
         for alias in aliases:
             stack.enter_context(connections[alias].wrap_database_errors)
-        times = {"timeout": getattr(settings, "QUORATE_TIMEOUT", 30.0), "connect_timeout": _CONNECT_TIMEOUT}
-        tx = stack.enter_context(settings.QUORATE_COORDINATOR.transaction(key=key, **times))
-        for alias in aliases:
-            vars(tx.enlist(settings.QUORATE_DATABASES[alias], connections[alias]))[_BLOCK] = tx
-            stack.callback(vars(connections[alias]).pop, _BLOCK)
-        yield tx
-        marks: collections.Counter[_InnerBlockMark] = collections.Counter()
-        for alias in aliases:
-            entries = connections[alias].run_on_commit
-            marks.update(hook for _, hook, *_ in entries if isinstance(hook, _InnerBlockMark))
-            entries[:] = [entry for entry in entries if not isinstance(entry[1], _InnerBlockMark)]
-        if any(count != mark.databases for mark, count in marks.items()):
-            raise AbortedError("a savepoint has undone an inner block in one database only: use quorate.django.atomic")
+        yield
+
+
+def _check_inner_blocks(aliases: list[str]) -> None:
+    marks: collections.Counter[_InnerBlockMark] = collections.Counter()
+    for alias in aliases:
+        entries = connections[alias].run_on_commit
+        marks.update(hook for _, hook, *_ in entries if isinstance(hook, _InnerBlockMark))
+        entries[:] = [entry for entry in entries if not isinstance(entry[1], _InnerBlockMark)]
+    if any(count != mark.databases for mark, count in marks.items()):
+        raise AbortedError("a savepoint has undone an inner block in one database only: use quorate.django.atomic")
 
 
 @contextlib.contextmanager
@@ -162,7 +175,7 @@ def _check_rest_framework(aliases: list[str]) -> None:
 
 # The attribute in which `non_atomic_requests` lists aliases.
 _EXEMPT = "_non_atomic_requests"
-# The attribute of a connection that holds its outermost block.
+# The attribute of a connection that holds its latest outermost block. A signal could skip a removal, so it stays.
 _BLOCK = "_quorate_block"
 _CANNOT_NEST = (
     "an inner block cannot have a key or more databases than the outer one; "

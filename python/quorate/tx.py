@@ -75,11 +75,15 @@ class Coordinator:
         """
         transaction = run(self._client.begin(timeout, key, connect_timeout))
         try:
-            yield Transaction(transaction)
-            run(transaction.prepare())
-            run(transaction.commit())
+            try:
+                yield Transaction(transaction)
+                run(transaction.prepare())
+                run(transaction.commit())
+            except BaseException as error:
+                run(transaction.fail(error))
+                raise
         except BaseException as error:
-            run(transaction.fail(error))
+            run(transaction.fail(error))  # a signal may have interrupted the first call
             raise
 
     @contextlib.contextmanager
@@ -102,12 +106,16 @@ class Coordinator:
         message = LocalMessage(self._client, connection)
         run(message.prepare(steps, check, check_after, timeout))
         try:
-            run(message.begin(key))
-            yield message.view
-            run(message.flush())
-            run(message.commit())
+            try:
+                run(message.begin(key))
+                yield message.view
+                run(message.flush())
+                run(message.commit())
+            except BaseException as error:
+                run(message.fail(error))
+                raise
         except BaseException as error:
-            run(message.fail(error))
+            run(message.fail(error))  # a signal may have interrupted the first call
             raise
 
     def state(self, transaction: str) -> str:

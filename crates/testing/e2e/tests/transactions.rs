@@ -177,6 +177,24 @@ fn a_time_limit_never_hides_that_python_has_committed() -> Result<()> {
     fixture.run("time_limits.py", &server, &[&fixture.service.to_string()])
 }
 
+fn connections_survive_time_limits(driver: &str) -> Result<()> {
+    let fixture = Fixture::start(Software::MariaDb)?;
+    let server = fixture.serve(quorate_command("tx")?)?;
+    fixture.run("time_limits.py", &server, &[&fixture.service.to_string(), driver])
+}
+
+#[test]
+#[ignore = "needs databases; slow"]
+fn a_time_limit_breaks_no_connection_of_psycopg_or_pymysql() -> Result<()> {
+    connections_survive_time_limits("psycopg")
+}
+
+#[test]
+#[ignore = "needs databases; slow"]
+fn a_time_limit_breaks_no_connection_of_psycopg2_or_mysqlclient() -> Result<()> {
+    connections_survive_time_limits("psycopg2")
+}
+
 #[test]
 #[ignore = "needs databases"]
 fn dtms_python_sdk_works_with_a_token() -> Result<()> {

@@ -12,6 +12,7 @@ class BaseDatabaseWrapper:
     atomic_blocks: list[object]
     connection: object
     in_atomic_block: bool
+    closed_in_transaction: bool
     run_on_commit: list[tuple[object, Callable[[], object], bool]]
     needs_rollback: bool
     wrap_database_errors: AbstractContextManager[None]
