@@ -250,6 +250,8 @@ class SqlAlchemyWorker(Worker):
 
     def write(self, statement: str) -> None:
         self._session.close()
+        # A connection that is out of sync returns the response to an earlier statement, which has no rows.
+        self._session.connection().exec_driver_sql("SELECT 1").one()
         self._session.connection().exec_driver_sql(statement)
         self._session.commit()
 

@@ -16,6 +16,7 @@ import sqlalchemy
 from sqlalchemy import event, exc, util
 from sqlalchemy.engine import Connection
 from sqlalchemy.orm import Session, SessionTransaction, object_session, scoped_session
+from sqlalchemy.pool import ConnectionPoolEntry
 
 from quorate._asyncpg import Asyncpg
 from quorate._driver import ENDED, Driver
@@ -34,6 +35,7 @@ class _Listener(Protocol):
 class SqlAlchemy(Owner):
     _connection: Connection
     _driver: Driver
+    _pool_entry: ConnectionPoolEntry | None
     _transaction: SessionTransaction | None = None
 
     def __init__(self, session: Session, is_async: bool) -> None:
@@ -56,7 +58,9 @@ class SqlAlchemy(Owner):
         self._connection = await self._call(session.connection)
         if any(other is not self._connection for other in _connections(session)):
             raise ValueError("the session has an open transaction on another engine: commit it or roll it back first")
-        return self._connection.connection.driver_connection
+        pooled = self._connection.connection
+        self._pool_entry = cast("ConnectionPoolEntry | None", _private(pooled, "_connection_record"))
+        return pooled.driver_connection
 
     async def admit(self, driver: Driver) -> None:
         if self._session.in_nested_transaction():
@@ -170,6 +174,9 @@ class SqlAlchemy(Owner):
         # This comes first, because the end of the session's transaction returns the connection to the pool.
         if not self._connection.closed and not self.is_nested:
             self._connection.invalidate()
+        # A failed rollback has returned it already. The pool then replaces it at the next checkout.
+        if self._connection.closed and self._pool_entry:
+            self._pool_entry.invalidate(soft=True)
         if not has_committed:
             # It removes the new objects, but fails in some of the states that an interruption leaves.
             with contextlib.suppress(Exception):
