@@ -67,9 +67,13 @@ fn possible_data_dirs(own: &Path) -> Vec<PathBuf> {
     dirs
 }
 
-/// Whether the `dataDir` of this `zoo.cfg` has the place or the owner that Bitnami's image gives it.
+/// Whether the `dataDir` of this `zoo.cfg` has the place or the owner that Bitnami's image gives it,
+/// and no release of Quorate has served it yet.
 pub(super) fn is_data_dir_taken_over(zoo_cfg: &[u8]) -> bool {
     let Some(own) = directory_setting(zoo_cfg, "dataDir") else { return false };
+    if own.join("quorate.lock").exists() {
+        return false;
+    }
     let database = own.join("version-2").metadata();
     own.starts_with(VOLUME_ROOT) || database.is_ok_and(|about| about.uid() == USER_ID)
 }
