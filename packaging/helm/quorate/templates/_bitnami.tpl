@@ -141,6 +141,20 @@ warning. files/refused-values.yaml and the schema have most of the refusals.
 {{- end }}
 {{- end }}
 
+{{/* Without fromBitnami the chart has other names, so Helm would delete the release's servers. */}}
+{{- define "quorate.validateBitnamiIsKept" -}}
+{{- $name := contains "zookeeper" .Release.Name | ternary .Release.Name (printf "%s-zookeeper" .Release.Name) }}
+{{- $isTopChart := not (contains "/charts/" .Template.BasePath) }}
+{{- if and .Release.IsUpgrade $isTopChart (not .Values.fromBitnami) (ne $name (include "quorate.name" .)) }}
+  {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+  {{- $release := dig "metadata" "annotations" "meta.helm.sh/release-name" "" $set }}
+  {{- $component := dig "spec" "selector" "matchLabels" "app.kubernetes.io/component" "" $set }}
+  {{- if and (eq $release .Release.Name) (eq $component "zookeeper") }}
+    {{- fail (printf "the upgrade would delete the StatefulSet %s: to keep it, set fromBitnami=true" $name) }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
 {{/* Compares the chart with the StatefulSet of Bitnami's that it is about to update. */}}
 {{- define "quorate.validateTakeover" -}}
 {{- $installed := include "quorate.installed" . | fromJson }}
@@ -230,7 +244,11 @@ warning. files/refused-values.yaml and the schema have most of the refusals.
   {{- if and (first $use) (not (hasKey $.Values.config (last $use))) }}
     {{- $secret := lookup "v1" "Secret" $.Release.Namespace (first $use) }}
     {{- if and $secret (not (hasKey ($secret.data | default dict) $file)) }}
-      {{- fail (printf "%s: the Secret %s has no %s: add it, or set %s in config" $value (first $use) $file (last $use)) }}
+      {{- $advice := printf "add it, or set %s in config" (last $use) }}
+      {{- if eq $file "tls.key" }}
+        {{- $advice = "add tls.key, tls.crt and ca.crt in PEM, or set the location and password of both the key store and the trust store in config" }}
+      {{- end }}
+      {{- fail (printf "%s: the Secret %s has no %s: %s" $value (first $use) $file $advice) }}
     {{- end }}
   {{- end }}
 {{- end }}

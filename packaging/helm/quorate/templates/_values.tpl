@@ -194,6 +194,7 @@ WARNING: global.{{ . }} has no effect on a release that was installed without zo
 {{- if and (include "quorate.isZooKeeperSubchart" .) (ne $name (include "quorate.untruncatedName" .)) }}
   {{- fail (printf "the parent chart would not find the truncated name %s: set fullnameOverride" $name) }}
 {{- end }}
+{{- include "quorate.validateBitnamiIsKept" . }}
 {{- /* Kubernetes would refuse the StatefulSet, but only after Helm has changed the Services and zoo.cfg. */}}
 {{- with include "quorate.installed" . | fromJson }}
   {{- $hasBitnamiSelector := eq (get .selector.matchLabels "app.kubernetes.io/component") "zookeeper" }}

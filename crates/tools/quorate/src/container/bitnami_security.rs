@@ -90,7 +90,13 @@ fn key_of(line: &str) -> &str {
 
 /// Bitnami's switches, each with the lines of `zoo.cfg` that turn the same protection on.
 const PROTECTIONS: [(&str, &[&str]); 4] = [
-    ("ZOO_ENABLE_AUTH", &["java.security.auth.login.config=FILE"]),
+    (
+        "ZOO_ENABLE_AUTH",
+        &[
+            "java.security.auth.login.config=FILE",
+            "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider",
+        ],
+    ),
     (
         "ZOO_ENABLE_QUORUM_AUTH",
         &[
@@ -140,7 +146,8 @@ mod tests {
     #[test]
     fn switches_that_are_off_and_keys_in_jvm_flags_are_accepted() {
         assert_eq!(check("", &[("ZOO_ENABLE_AUTH", "no"), ("ZOO_CFG_EXTRA", "a=b")]), Ok(()));
-        let flags = ("JVMFLAGS", "-Djava.security.auth.login.config=/jaas");
+        let flags =
+            ("JVMFLAGS", "-Djava.security.auth.login.config=/jaas -Dzookeeper.authProvider.1=P");
         assert_eq!(check("", &[("ZOO_ENABLE_AUTH", "yes"), flags]), Ok(()));
     }
 }
