@@ -411,6 +411,7 @@ fn a_member_of_another_ensemble_is_refused(kind: &ServerKind) -> Result<()> {
     write(&other, 0, "/other")?;
     let identity = ensemble.metric(0, "ensemble_identity")?;
     ensure!(identity != other.metric(0, "ensemble_identity")?, "both are {identity}");
+    let identity = format!("{:016x}", identity.parse::<i64>()?);
     ensemble.kill(2)?;
     let line = ensemble.server_line(2);
     for n in 0..3 {
