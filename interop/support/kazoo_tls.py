@@ -13,9 +13,10 @@ def use_tls_in_all_clients() -> None:
     utilities = vars(importlib.import_module("kazoo.handlers.utils"))
     connect = utilities["create_tcp_connection"]
 
-    def connect_without_host_name(*arguments: object, **options: object) -> object:
+    def connect_without_wrong_name(*arguments: object, **options: object) -> object:
         """For a four-letter word, kazoo passes the port as the host name, which fails with TLS."""
-        options.pop("hostname", None)
+        if isinstance(options.get("hostname"), int):
+            del options["hostname"]
         return connect(*arguments, **options)
 
-    utilities["create_tcp_connection"] = connect_without_host_name
+    utilities["create_tcp_connection"] = connect_without_wrong_name

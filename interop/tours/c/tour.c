@@ -250,6 +250,9 @@ static int sync_path(zhandle_t *zh, const char *path) {
 static int authenticate(zhandle_t *zh, const char *scheme, const char *cert) {
     struct reply reply = REPLY;
     int rc = zoo_add_auth(zh, scheme, cert, (int)strlen(cert), on_void, &reply);
+    /* zoo_add_auth does not wake the client's I/O thread. Without another request it can wait for the next ping. */
+    struct Stat ignored;
+    zoo_exists(zh, "/", 0, &ignored);
     return rc == ZOK ? wait_reply(&reply) : rc;
 }
 
