@@ -20,6 +20,7 @@ from rounds import table
 
 # The number of znodes under one parent, and of those that the watches are set on.
 CHILDREN, WATCHED = 1000, 150_000
+SHARING_SESSIONS, SHARED_ZNODES = 1000, 10_000
 # With a full heap, a JVM can collect garbage for minutes. A server stalls if it grows by less than this in that time.
 STALL_GROWTH, STALL_SECONDS = 0.001, 20
 
@@ -63,10 +64,37 @@ def watch_missing(port: int) -> int:
     return count_accepted(wire.Session(port).established(), watches, 1000, {"NoNode"})
 
 
+def watch_same_znodes(port: int) -> int:
+    """Sessions watch the same znodes, as in service discovery. Returns the watches of those that remain connected."""
+    fill(port, 100, SHARED_ZNODES)
+    watch_all = wire.set_watches([path(n) for n in range(SHARED_ZNODES)], [])
+    sessions: list[wire.Session] = []
+    with contextlib.suppress(OSError):
+        for number in range(SHARING_SESSIONS):
+            sessions.append(wire.Session(port).established())
+            if sessions[-1].call(watch_all) != "OK":
+                sessions.pop()
+                break
+            if number % 100 == 0:
+                sessions = list(filter(is_alive, sessions))
+    return SHARED_ZNODES * sum(map(is_alive, sessions))
+
+
+def is_alive(session: wire.Session) -> bool:
+    """The request also keeps the session from expiring."""
+    try:
+        return session.call(wire.get_data("/")) == "OK"
+    except OSError:
+        return False
+
+
 @dataclasses.dataclass(frozen=True)
 class Workload:
     name: str
     run: Callable[[int], int]
+    sizes_mib: Sequence[int] = (256, 1024)
+    #: What ZooKeeper needs to do its best.
+    zookeeper_settings: Sequence[str] = ()
 
 
 WORKLOADS = (
@@ -74,6 +102,12 @@ WORKLOADS = (
     Workload("znodes of 3 kB", lambda port: fill(port, 3000)),
     Workload("znodes of 100 kB", lambda port: fill(port, 100_000)),
     Workload("watches of one session", watch_missing),
+    Workload(
+        "watches of 1,000 sessions on the same 10,000 znodes",
+        watch_same_znodes,
+        (512,),
+        ("watchManagerName=org.apache.zookeeper.server.watch.WatchManagerOptimized",),
+    ),
 )
 
 
@@ -183,12 +217,13 @@ def check_resized_container(quorate: str) -> None:
 
 def compare(quorate: str, only: str, systems: Sequence[str], tally: Tally) -> str:
     rows = []
-    for mib, workload in itertools.product((256, 1024), WORKLOADS):
-        if only not in (name := f"{mib} MiB, {workload.name}"):
+    for mib, workload in itertools.product((256, 512, 1024), WORKLOADS):
+        if mib not in workload.sizes_mib or only not in (name := f"{mib} MiB, {workload.name}"):
             continue
         counts = {}
         for system in ("standalone", ZOOKEEPER):
-            with contained(quorate, system, mib * MIB, 1, ["forceSync=no"]) as (servers, _):
+            settings = ["forceSync=no", *(workload.zookeeper_settings if system == ZOOKEEPER else ())]
+            with contained(quorate, system, mib * MIB, 1, settings) as (servers, _):
                 servers.start()
                 counts[system] = workload.run(servers.ports[0])
                 if system != ZOOKEEPER:

@@ -7,6 +7,7 @@
 
 mod meter;
 mod mutate;
+mod watch_memory;
 
 use base::Rng;
 use quorate_fuzz::{TARGETS, Target};

@@ -9,6 +9,7 @@ pub(crate) struct Meter;
 thread_local! {
     static HELD: Cell<usize> = const { Cell::new(0) };
     static PEAK: Cell<usize> = const { Cell::new(0) };
+    static FOOTPRINT: Cell<usize> = const { Cell::new(0) };
 }
 
 /// Runs `act`, and returns the peak number of bytes that it held in addition to the memory held
@@ -20,7 +21,20 @@ pub(crate) fn peak_of(act: impl FnOnce()) -> usize {
     PEAK.get().saturating_sub(before)
 }
 
+/// Runs `build`, and returns its result with the memory that it has left allocated, including
+/// glibc's headers and padding.
+pub(crate) fn footprint_of<T>(build: impl FnOnce() -> T) -> (T, usize) {
+    let before = FOOTPRINT.get();
+    let built = build();
+    (built, FOOTPRINT.get().wrapping_sub(before))
+}
+
+fn chunk_size(size: usize) -> usize {
+    (size + 8).next_multiple_of(16).max(32)
+}
+
 fn grow(size: usize) {
+    FOOTPRINT.try_with(|sum| sum.set(sum.get().wrapping_add(chunk_size(size)))).ok();
     // An exiting thread no longer has counters, and is not being measured.
     let held = HELD.try_with(|held| {
         held.set(held.get().saturating_add(size));
@@ -32,6 +46,7 @@ fn grow(size: usize) {
 }
 
 fn shrink(size: usize) {
+    FOOTPRINT.try_with(|sum| sum.set(sum.get().wrapping_sub(chunk_size(size)))).ok();
     HELD.try_with(|held| held.set(held.get().saturating_sub(size))).ok();
 }
 

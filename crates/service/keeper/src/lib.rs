@@ -65,4 +65,4 @@ pub use submission::{
     ClientIdentities, SubmissionKind, SubmissionOrigin, SubmissionQueue, SubmittedRequest,
 };
 pub use throttle::{ConnectThrottle, ThrottleConfig};
-pub use watches::{WatchTable, WatchUsage, watch_memory};
+pub use watches::{WatchTable, WatchUsage, total_watch_memory, watch_memory};

@@ -58,7 +58,7 @@ pub use jobs::export::ExportedSnapshot;
 pub use jobs::migration::{LockedServerData, MigrationError, random_number};
 pub use jobs::offline_restore::RestoreTarget;
 pub use jobs::restore::RestoreError;
-pub use keeper::{ephemeral_memory, watch_memory};
+pub use keeper::{ephemeral_memory, total_watch_memory, watch_memory};
 pub use node::migration::{
     DataSummary, MigrationReport, RestoreOrigin, SurvivorData, SurvivorLogPosition,
 };

@@ -86,10 +86,8 @@ fn connection_with_the_most_watches_loses_when_the_sum_is_reached() {
     assert!((1000..3000).contains(&fixture.watches.count()), "only one slice is removed at once");
     call(&mut fixture, modest, OpCode::Create, create("/1", b"", 0));
     while fixture.watches.sweep() {}
-    assert_eq!(
-        fixture.watches.total_usage(),
-        fixture.watches.usage(fixture.connections[modest].id())
-    );
+    assert_eq!(fixture.watches.count(), 1);
+    assert_eq!(fixture.watches.usage(fixture.connections[modest].id()).count, 1);
 }
 
 #[test]

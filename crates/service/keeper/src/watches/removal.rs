@@ -4,7 +4,7 @@
 //! A connection can have millions of watches, and writes wait while the table is locked. They are
 //! therefore removed in slices. Until then they still trigger, but their events reach no client.
 
-use super::{ALL, WatchSet, WatchTable};
+use super::WatchTable;
 use crate::{ClientConnections, ConnectionLimitKind};
 use base::ConnectionId;
 
@@ -17,10 +17,8 @@ impl WatchTable {
 
     /// Leaves the watches of a closed connection to [`WatchTable::sweep`].
     pub fn defer_removal(&mut self, connection: ConnectionId) {
-        for watch_set in [&mut self.data, &mut self.child] {
-            let watched = watch_set.connections.remove(&connection);
-            watch_set.closed.extend(watched.map(|watched| (connection, watched.paths)));
-        }
+        self.data.close(connection);
+        self.child.close(connection);
     }
 
     /// Removes one slice of the released watches. Returns whether any may be left.
@@ -37,8 +35,8 @@ impl WatchTable {
         let mut has_released = true;
         while self.total_usage().bytes > bytes_max {
             if !has_released {
-                let all = self.data.connections.keys().chain(self.child.connections.keys());
-                return all.copied().max_by_key(|id| (self.usage(*id).bytes, *id));
+                let all = self.data.connections().chain(self.child.connections());
+                return all.max_by_key(|id| (self.usage(*id).bytes, *id));
             }
             has_released = self.sweep();
         }
@@ -55,38 +53,3 @@ impl WatchTable {
         }
     }
 }
-
-impl WatchSet {
-    fn sweep(&mut self) -> bool {
-        if self.closed.is_empty() {
-            return false;
-        }
-        let mut work = 0;
-        while let Some((connection, paths)) = self.closed.last_mut() {
-            if work >= SLICE_WORK {
-                return true;
-            }
-            let connection = *connection;
-            match paths.pop_last() {
-                Some(path) => {
-                    work += WATCH_WORK + path.len();
-                    self.remove(connection, &path, ALL);
-                }
-                None => _ = self.closed.pop(),
-            }
-        }
-        if self.paths.capacity() > CAPACITY_KEPT.max(self.paths.len() * SHRINK_RATIO) {
-            self.paths.shrink_to(self.paths.len() * 2);
-        }
-        false
-    }
-}
-
-/// The work of one slice, in the unit of [`crate::TURN_WORK`]: about 1,000 watches.
-const SLICE_WORK: usize = 1 << 18;
-/// The work of removing one watch, apart from hashing its path.
-const WATCH_WORK: usize = 256;
-/// The table of paths shrinks when less than `1 / SPARSE` of its capacity is in use.
-const SHRINK_RATIO: usize = 16;
-/// The table of paths does not shrink below this capacity.
-const CAPACITY_KEPT: usize = 1 << 14;

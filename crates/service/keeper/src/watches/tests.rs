@@ -1,7 +1,8 @@
 //! Tests of which change triggers which watch, and of the table's bookkeeping.
 
 use super::WatchTable;
-use base::ConnectionId;
+use base::{ConnectionId, Rng};
+use std::collections::BTreeSet;
 use wire::{AddWatchMode, EventType, WatcherType};
 
 const A: ConnectionId = ConnectionId { slot: 1, generation: 1 };
@@ -93,9 +94,95 @@ fn usage_counts_a_shared_path_for_each_connection_but_once_in_the_sum() {
     table.watch_children(B, "/y");
     let usage = |count, bytes| super::WatchUsage { count, bytes };
     assert_eq!([table.usage(A), table.usage(B)], [usage(1, 1176), usage(2, 1354)]);
-    assert_eq!(table.total_usage(), usage(3, 1402));
+    assert_eq!(table.total_usage(), usage(3, 2086));
     table.triggered(EventType::NodeDataChanged, &path);
     assert_eq!([table.usage(A), table.usage(B)], [usage(0, 0), usage(1, 178)]);
     table.remove_connection(B);
     assert_eq!(table.total_usage(), usage(0, 0));
+}
+
+/// One watch of the model: a connection's number, a path, and the name of its kind.
+type ModelWatch = (u32, String, &'static str);
+
+fn connection(slot: u32) -> ConnectionId {
+    ConnectionId { slot, generation: 1 }
+}
+
+/// Removes the one-shot watches that a deletion fires, and returns the connections that get it.
+fn delete_in_model(model: &mut BTreeSet<ModelWatch>, deleted: &str) -> Vec<ConnectionId> {
+    let mut notified = BTreeSet::new();
+    model.retain(|(slot, path, kind)| {
+        let is_below = *kind == "recursive" && deleted.starts_with(&format!("{path}/"));
+        if path == deleted || is_below {
+            notified.insert(connection(*slot));
+        }
+        path != deleted || matches!(*kind, "persistent" | "recursive")
+    });
+    Vec::from_iter(notified)
+}
+
+/// More connections and paths than a block of the bit sets has, so that numbers are reused across
+/// blocks.
+#[test]
+fn random_operations_agree_with_a_plain_list() {
+    for seed in 0..4 {
+        let mut rng = Rng::new(seed);
+        let mut table = WatchTable::default();
+        let mut model = BTreeSet::<ModelWatch>::new();
+        for _ in 0..6000 {
+            let slot = rng.below(150) as u32;
+            let parent = format!("/{}", rng.below(8));
+            let path =
+                if rng.below(3) == 0 { parent } else { format!("{parent}/{}", rng.below(20)) };
+            let (kind, of) = *rng.pick(&[
+                ("data", WatcherType::Data),
+                ("children", WatcherType::Children),
+                ("persistent", WatcherType::Persistent),
+                ("recursive", WatcherType::PersistentRecursive),
+            ]);
+            match rng.below(20) {
+                0..2 => {
+                    let expected = delete_in_model(&mut model, &path);
+                    assert_eq!(table.triggered(EventType::NodeDeleted, &path), expected);
+                }
+                2..5 => {
+                    let removed = table.remove(connection(slot), &path, of);
+                    assert_eq!(removed, model.remove(&(slot, path, kind)));
+                }
+                5 => {
+                    // An event may come between the close and the sweep.
+                    table.defer_removal(connection(slot));
+                    table.triggered(EventType::NodeDeleted, &path);
+                    while table.sweep() {}
+                    delete_in_model(&mut model, &path);
+                    model.retain(|watch| watch.0 != slot);
+                }
+                _ => {
+                    set_watch(&mut table, connection(slot), &path, of);
+                    model.insert((slot, path, kind));
+                }
+            }
+        }
+        let mut listed = BTreeSet::new();
+        for slot in 0..150 {
+            for (path, kind) in table.of_connection(connection(slot), usize::MAX) {
+                listed.insert((slot, path.to_owned(), kind));
+            }
+            table.remove_connection(connection(slot));
+        }
+        assert_eq!(listed, model, "seed {seed}");
+        assert_eq!(table.total_usage(), super::WatchUsage::default());
+        assert!(table.is_empty());
+    }
+}
+
+fn set_watch(table: &mut WatchTable, connection: ConnectionId, path: &str, of: WatcherType) {
+    match of {
+        WatcherType::Data | WatcherType::Any => table.watch_data(connection, path),
+        WatcherType::Children => table.watch_children(connection, path),
+        WatcherType::Persistent => table.add(connection, path, AddWatchMode::Persistent),
+        WatcherType::PersistentRecursive => {
+            table.add(connection, path, AddWatchMode::PersistentRecursive);
+        }
+    }
 }

@@ -38,7 +38,13 @@ pub(crate) fn answer_four_letter_word(
     word: Word,
     argument: &[u8],
 ) -> String {
-    four_letter_words::build_response(word, argument, &mut ServerView::of(state))
+    let mut view = ServerView::of(state);
+    if matches!(word, Word::Wchc | Word::Wchp)
+        && let Err(refusal) = view.check_room_to_list_watches()
+    {
+        return format!("{refusal}\n");
+    }
+    four_letter_words::build_response(word, argument, &mut view)
 }
 
 /// A view of a running server's state. The role is captured when the view is created; everything
@@ -84,6 +90,24 @@ impl ServerView {
             .max_by_key(|s| s.zxid)?;
         let written = std::fs::metadata(&newest.path).and_then(|file| file.modified()).ok()?;
         Some((newest.zxid, written))
+    }
+
+    /// Shared watches take far less memory in the table than in a list.
+    ///
+    /// # Errors
+    /// If a list of all data watches would take more than half of the free memory.
+    pub fn check_room_to_list_watches(&self) -> Result<(), String> {
+        let needed = lock(&self.service.shared.watches).data_listing_bytes();
+        let used = self.service.shared.memory_usage();
+        let budget = self.service.settings.memory.bytes;
+        if needed <= budget.saturating_sub(used.tree + used.watches + used.buffers) / 2 {
+            return Ok(());
+        }
+        Err(format!(
+            "The server has no room for a list of all watches, which needs {} MB; \
+             wchs and quorate top summarize them",
+            needed / 1_000_000
+        ))
     }
 
     /// The number of commits that exceeded the warning threshold.
@@ -339,20 +363,26 @@ impl ServerView {
     /// Locking the watches blocks writes, so a connection's paths are copied in pages.
     fn data_watch_paths(&self, id: ConnectionId) -> Vec<Arc<str>> {
         let mut paths: Vec<Arc<str>> = Vec::new();
+        let mut next = 0;
         loop {
-            let (last, before) = (paths.last().cloned(), paths.len());
+            let before = paths.len();
             paths.reserve(PATHS_PER_PAGE);
             let watches = lock(&self.service.shared.watches);
-            paths.extend(
-                watches.data_watch_paths(id, last.as_deref()).take(PATHS_PER_PAGE).cloned(),
-            );
+            for (position, path) in watches.data_watch_paths_from(id, next).take(PATHS_PER_PAGE) {
+                paths.push(Arc::clone(path));
+                next = position + 1;
+            }
             drop(watches);
             if paths.len() < before + PATHS_PER_PAGE {
-                paths.shrink_to_fit();
-                return paths;
+                break;
             }
             std::thread::yield_now();
         }
+        paths.sort_unstable();
+        // A watch that has fired and was set again in the meantime can have a later position.
+        paths.dedup();
+        paths.shrink_to_fit();
+        paths
     }
 }
 

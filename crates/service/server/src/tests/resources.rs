@@ -32,10 +32,29 @@ fn client_with_the_most_watches_is_disconnected_and_its_watches_are_freed() {
     let refused = (0..10_000).find(|n| watch(&mut greedy, &format!("/g{n}")) == -125);
     assert!(refused.is_some_and(|n| n > 3000), "{refused:?}");
     assert!(metric(&server, "watch_memory_bytes") <= 590 << 10);
-    assert!((0..100).all(|n| watch(&mut modest, &format!("/m{n}")) == super::NO_NODE));
+    assert!((0..2800).all(|n| watch(&mut modest, &format!("/m{n}")) == super::NO_NODE));
     assert_eq!(greedy.rest(), b"");
-    await_metric(&server, "watch_count", |count| count == 100);
+    await_metric(&server, "watch_count", |count| count == 2800);
     assert_eq!(metric(&server, "client_limit_refusals"), 2);
+}
+
+#[test]
+fn a_list_of_shared_watches_that_would_exhaust_the_memory_is_refused() {
+    let server = TestServer::start(&[("quorate.memoryBudget", "64m")]);
+    let long = "x".repeat(10_000);
+    let mut clients = Vec::new();
+    for count in 1..=40 {
+        let mut client = Client::open(server.address);
+        assert!((0..40).all(|n| watch(&mut client, &format!("/{long}{n}")) == super::NO_NODE));
+        clients.push(client);
+        if count == 2 {
+            assert_eq!(word(server.address, b"wchc").matches(&long).count(), 80);
+        }
+    }
+    assert!(metric(&server, "watch_memory_bytes") < 500_000);
+    for listing in [b"wchc", b"wchp"] {
+        assert!(word(server.address, listing).starts_with("The server has no room"));
+    }
 }
 
 #[test]

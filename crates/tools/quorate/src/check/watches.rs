@@ -5,7 +5,7 @@
 
 use super::capacity::Estimate;
 use console::ServerUsage;
-use server::watch_memory;
+use server::{total_watch_memory, watch_memory};
 
 /// The memory of watches, in bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -28,8 +28,9 @@ pub(super) fn estimate(usage: &ServerUsage, tree_path_bytes: Option<usize>) -> O
     let data = data.or(usage.watches.as_ref().map(|_| listed));
     let count = metric("watch_count").max(data)?;
     let path = listed_bytes.checked_div(listed).or(tree_path_bytes).unwrap_or(USUAL_PATH_BYTES);
-    let memory = |paths: usize, watches| watch_memory(paths, paths * path, watches);
     let sessions = cap(super::capacity::connection_count(usage)).max(1);
+    // A session counts once for its data watches and once for its child watches.
+    let bounds = |paths: usize| total_watch_memory(paths, paths * path, count, 2 * sessions);
 
     // Child watches need an existing znode.
     let others = count - data.unwrap_or(0);
@@ -42,13 +43,13 @@ pub(super) fn estimate(usage: &ServerUsage, tree_path_bytes: Option<usize>) -> O
     let total = match usage.metrics.get("watch_memory_bytes") {
         Some(bytes) => Estimate::exactly(*bytes),
         None => Estimate {
-            least: memory(paths_least + others.div_ceil(sessions).min(other_paths), count),
-            most: memory(paths_most + other_paths, count),
+            least: *bounds(paths_least + others.div_ceil(sessions).min(other_paths)).start(),
+            most: *bounds(paths_most + other_paths).end(),
         },
     };
 
     let of_list = lists().map(|(count, bytes)| watch_memory(count, bytes, count)).max();
-    let of_session = |watches| memory(watches, watches);
+    let of_session = |watches: usize| watch_memory(watches, watches * path, watches);
     let most = of_list.unwrap_or(of_session(paths_most)) + of_session(other_paths);
     let least = of_list.unwrap_or(0).max(of_session(count.div_ceil(sessions))).min(most);
     Some(WatchMemory { count, total, largest_session: Estimate { least, most } })
@@ -59,7 +60,7 @@ const USUAL_PATH_BYTES: usize = 64;
 
 #[cfg(test)]
 mod tests {
-    use super::{Estimate, ServerUsage, estimate, watch_memory};
+    use super::{Estimate, ServerUsage, estimate, total_watch_memory, watch_memory};
     use base::SessionId;
     use four_letter_words::WatchesSummary;
 
@@ -85,15 +86,25 @@ mod tests {
             ..usage(200, 1)
         };
         let memory = estimate(&usage, None).unwrap();
-        assert_eq!([memory.total, memory.largest_session], [Estimate::exactly(unshared(200)); 2]);
+        assert_eq!(memory.largest_session, Estimate::exactly(unshared(200)));
+        let bounds = total_watch_memory(200, 2000, 200, 2);
+        assert_eq!(memory.total, Estimate { least: *bounds.start(), most: *bounds.end() });
     }
 
     #[test]
     fn a_count_alone_gives_a_range() {
         let memory = estimate(&usage(1000, 10), Some(10)).unwrap();
-        let shared = watch_memory(100, 1000, 1000);
-        assert_eq!(memory.total, Estimate { least: shared, most: unshared(1000) });
+        let least = *total_watch_memory(100, 1000, 1000, 20).start();
+        let most = *total_watch_memory(1000, 10_000, 1000, 20).end();
+        assert_eq!(memory.total, Estimate { least, most });
         assert_eq!(memory.largest_session, Estimate { least: unshared(100), most: unshared(1000) });
+    }
+
+    #[test]
+    fn watches_that_all_sessions_share_need_little_memory() {
+        let summary = WatchesSummary { connections: 1000, paths: 10_000, watches: 10_000_000 };
+        let usage = ServerUsage { watch_summary: Some(summary), ..usage(10_000_000, 1000) };
+        assert!(estimate(&usage, None).unwrap().total.most < 30_000_000);
     }
 
     #[test]

@@ -13,6 +13,9 @@ pub(super) fn summary(view: &mut ServerView) -> JsonObject {
 }
 
 pub(super) fn by_session(view: &mut ServerView) -> JsonObject {
+    if let Err(refusal) = view.check_room_to_list_watches() {
+        return JsonObject::default().with("error", refusal);
+    }
     let watches = view.watches_by_session().0.into_iter();
     let watches: JsonObject =
         watches.map(|(session, paths)| (session.0.to_string(), paths)).collect();
@@ -20,6 +23,9 @@ pub(super) fn by_session(view: &mut ServerView) -> JsonObject {
 }
 
 pub(super) fn by_path(view: &mut ServerView) -> JsonObject {
+    if let Err(refusal) = view.check_room_to_list_watches() {
+        return JsonObject::default().with("error", refusal);
+    }
     let ids = |sessions: Vec<base::SessionId>| -> Vec<i64> {
         sessions.into_iter().map(|session| session.0).collect()
     };
