@@ -9,6 +9,8 @@
 //! Only the member that admits a write can refuse it, and its own heap may be compact. As a last
 //! resort, a fragmented member therefore takes a snapshot and restarts itself.
 
+mod startup_log;
+
 use super::MemberDriver;
 use crate::process::memory::{MemoryBudget, ProcessSize, SystemMemoryLimit, percent_of};
 use crate::process::sync::lock;
@@ -18,6 +20,7 @@ use crate::state::limits::ResourceLimits;
 use base::Time;
 use keeper::ConnectionLimits;
 use node::{Input, SnapshotStartResult};
+use startup_log::StartupLogLimit;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -35,9 +38,7 @@ pub(crate) struct MemoryPressureMonitor {
     is_compacting: bool,
     /// The allocator is not asked for its free pages again before this time.
     next_release: Time,
-    /// The largest size of the tree before and since the last snapshot ended. A start loads a tree
-    /// from one of those periods.
-    tree_peaks: [usize; 2],
+    startup_log: StartupLogLimit,
     /// The size of the process at the first review.
     initial_size: Option<usize>,
     /// Whether the member has stopped, and the server restarts when the snapshot has ended.
@@ -65,7 +66,7 @@ impl MemoryPressureMonitor {
             shortage: ShortageDetector::default(),
             is_compacting: false,
             next_release: Time::ZERO,
-            tree_peaks: [0; 2],
+            startup_log: StartupLogLimit::default(),
             initial_size: None,
             is_restart_pending: false,
         }
@@ -73,9 +74,7 @@ impl MemoryPressureMonitor {
 
     /// Records the result of a snapshot.
     pub(super) fn record_snapshot(&mut self, result: &Input) {
-        if matches!(result, Input::SnapshotTaken { .. }) {
-            self.tree_peaks = [self.tree_peaks[1], 0];
-        }
+        self.startup_log.record_snapshot(result);
     }
 
     fn set_system_limit(&mut self, system: SystemMemoryLimit) {
@@ -135,9 +134,7 @@ impl MemberDriver {
             (guard.measure_process(now), self.shared.memory_usage(), guard.system.bytes);
         let initial = *guard.initial_size.get_or_insert(size.charged);
         guard.shortage.update(max, size);
-        guard.tree_peaks[1] = guard.tree_peaks[1].max(used.tree);
-        let log_bytes =
-            guard.settings.memory.startup_log_bytes(guard.tree_peaks[0].max(guard.tree_peaks[1]));
+        let log_bytes = guard.startup_log.update(guard.settings.memory, used.tree);
         self.member.set_log_backlog_max(log_bytes as u64);
         self.apply_memory_limits(used);
         self.limit_snapshot_memory(size);
