@@ -1,28 +1,26 @@
 //! Keeps the limits of the tree, the watches and the buffers current, as the pool fills and as the
 //! operator changes the system's limit.
 //!
-//! The pool's sizes are estimates that leave out fragmentation. If a client deletes most of its
-//! small znodes and then creates larger ones, the freed memory is of no use, and the process grows
-//! although the tree does not. A large process therefore compacts its tree. The allocator's own
-//! blocks cannot be moved, so nothing may grow while the process is close to the system's limit.
-//!
-//! Only the member that admits a write can refuse it, and its own heap may be compact. As a last
-//! resort, a fragmented member therefore takes a snapshot and restarts itself.
+//! A review measures the process, and then runs the job of each module below.
 
+mod compaction;
+mod copies;
+mod last_resort;
+mod limits;
+mod shortage;
 mod startup_log;
 
 use super::MemberDriver;
-use crate::process::memory::{MemoryBudget, ProcessSize, SystemMemoryLimit, percent_of};
+use crate::process::memory::{MemoryBudget, SystemMemoryLimit};
 use crate::process::sync::lock;
 use crate::settings::Settings;
 use crate::settings::pool::PoolShares;
-use crate::state::limits::ResourceLimits;
 use base::Time;
-use keeper::ConnectionLimits;
-use node::{Input, SnapshotStartResult};
+use last_resort::needs_restart;
+use node::Input;
+use shortage::ShortageDetector;
 use startup_log::StartupLogLimit;
-use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Watches the memory of the process.
 #[derive(Debug)]
@@ -43,16 +41,6 @@ pub(crate) struct MemoryPressureMonitor {
     initial_size: Option<usize>,
     /// Whether the member has stopped, and the server restarts when the snapshot has ended.
     is_restart_pending: bool,
-}
-
-/// Decides whether the process is too large to grow.
-#[derive(Debug, Default)]
-struct ShortageDetector {
-    /// The resident size at which the shortage began; `None` while there is none.
-    began_at: Option<usize>,
-    /// `ulimit` also counts free pages, so a process can stay large after a shortage. It is short
-    /// again when it grows beyond this size.
-    tolerated: usize,
 }
 
 impl MemoryPressureMonitor {
@@ -84,33 +72,6 @@ impl MemoryPressureMonitor {
             tracing::info!(bytes = budget.bytes, source = budget.source, "memory budget");
         }
     }
-
-    /// The size of the process. A large process first returns its free pages to the system.
-    fn measure_process(&mut self, now: Time) -> ProcessSize {
-        let size = self.system.process_size();
-        if size.charged < percent_of(self.system.bytes, SHORT_PERCENT) || now < self.next_release {
-            return size;
-        }
-        let began = Instant::now();
-        allocator::release_free_memory();
-        self.next_release = now + began.elapsed() * RELEASE_PAUSE_FACTOR;
-        self.system.process_size()
-    }
-
-    /// The limits of each connection. Every worker may build one reply beyond the buffers' limit,
-    /// so the default for a reply halves until they all fit, and doubles if there is room to spare.
-    fn connection_limits(&self, used: PoolShares) -> ConnectionLimits {
-        let free = percent_of(self.settings.memory.bytes, SHORT_PERCENT)
-            .saturating_sub(used.tree + used.watches);
-        let spare = free.saturating_sub(self.limits.buffers) / self.workers;
-        let mut limits = ResourceLimits::of_connection(&self.settings, spare);
-        let fitting = (free / self.workers).max(self.settings.keeper.field_size_max * 2);
-        while limits.reply_bytes > fitting && self.settings.config.limits.held.reply_bytes.is_none()
-        {
-            limits.reply_bytes /= 2;
-        }
-        limits
-    }
 }
 
 impl MemberDriver {
@@ -139,180 +100,14 @@ impl MemberDriver {
         self.apply_memory_limits(used);
         self.limit_snapshot_memory(size);
         self.discard_tree_if_necessary();
-        self.compact_tree(size, (since_review / COMPACTION_TIME_DIVISOR).min(REVIEW_EVERY));
+        self.compact_tree(size, since_review);
         if needs_restart(max, size.charged, initial, used) {
             self.begin_memory_restart(size.charged);
         }
     }
-
-    /// Totem's snapshots keep the old version of each znode that changes, and a few small requests
-    /// can change them all. They get the memory that the process does not use.
-    fn limit_snapshot_memory(&self, size: ProcessSize) {
-        let (system, tree) = (self.memory_guard.system, self.shared.tree());
-        let others = (size.resident + system.stack_bytes()).saturating_sub(tree.walk_memory());
-        let free = percent_of(system.bytes, SHORT_PERCENT).saturating_sub(others);
-        tree.limit_walk_memory(free.max(system.bytes / SNAPSHOT_MEMORY_DIVISOR));
-    }
-
-    /// Compacts the tree for about `time`, if the process is large and that frees much.
-    fn compact_tree(&mut self, size: ProcessSize, time: Duration) {
-        let guard = &mut self.memory_guard;
-        let budget = guard.settings.memory.bytes.min(guard.system.bytes);
-        if !guard.is_compacting && size.charged > budget / 2 {
-            guard.is_compacting = self.shared.tree().reclaimable_bytes() > budget / WASTE_DIVISOR;
-        }
-        let began = Instant::now();
-        while guard.is_compacting && began.elapsed() < time {
-            guard.is_compacting = self.shared.tree_for_maintenance().compact_next_nodes();
-        }
-    }
-
-    fn apply_memory_limits(&mut self, used: PoolShares) {
-        let guard = &mut self.memory_guard;
-        let (pool, before) = (guard.settings.memory_pool(), guard.limits);
-        let is_short = guard.shortage.began_at.is_some();
-        let was_short = self.published.is_memory_short.swap(is_short, Ordering::Relaxed);
-        guard.limits = match is_short {
-            true => pool.stopped_limits(used, if was_short { before } else { pool.limits(used) }),
-            false => pool.limits(used),
-        };
-        if guard.limits.tree != before.tree {
-            let mut limits = guard.settings.write_limits();
-            limits.tree_bytes = guard.limits.tree;
-            self.member.set_write_limits(limits);
-            self.published.tree_limit.store(limits.tree_bytes, Ordering::Relaxed);
-        }
-        self.shared.set_client_limits(guard.limits, guard.connection_limits(used));
-    }
-
-    /// Frees this member's tree if the one that replaces it does not fit beside it.
-    pub(super) fn discard_tree_if_necessary(&mut self) {
-        let (guard, own) = (&self.memory_guard, self.shared.tree().memory());
-        let other = match self.member.received_tree_bytes() {
-            Some(bytes) => usize::try_from(bytes).unwrap_or(usize::MAX),
-            None if self.member.is_reloading_tree() => own,
-            None => return,
-        };
-        let is_short = guard.shortage.began_at.is_some()
-            || own.saturating_add(other) > guard.settings.memory.pool_bytes();
-        if is_short && self.member.discard_tree() {
-            allocator::release_free_memory();
-            tracing::info!("no memory for two trees: freed the old one, whose files stay");
-        }
-    }
-
-    /// How much log there is memory for, as a percentage of the tree. The entries are copied twice
-    /// on their way to another member.
-    pub(super) fn spare_memory_per_tree(&self) -> usize {
-        let used = self.shared.memory_usage();
-        let free = percent_of(self.memory_guard.settings.memory.bytes, SHORT_PERCENT)
-            .saturating_sub(used.sum());
-        free / 3 / (used.tree / 100).max(1)
-    }
-
-    /// Has the server restart if it was waiting for this snapshot to do so.
-    pub(super) fn finish_memory_restart(&mut self) {
-        if self.memory_guard.is_restart_pending {
-            self.failure.mark_transient();
-            self.failure.report("the memory is fragmented".to_owned());
-        }
-    }
-
-    /// Stops the member, so that the process grows no further, and takes a snapshot. Without one,
-    /// the restart would replay the log and fragment the heap in the same way.
-    #[cold]
-    fn begin_memory_restart(&mut self, used: usize) {
-        self.commit_all(); // the snapshot must not be ahead of the log
-        if self.has_stopped || self.journal.is_none() {
-            return;
-        }
-        match self.member.begin_snapshot_now(self.clock.now()) {
-            SnapshotStartResult::Unsettled => return,
-            SnapshotStartResult::Yes => self.snapshot_due = true,
-            SnapshotStartResult::Busy => {}
-        }
-        tracing::warn!(
-            used,
-            "the memory is fragmented and nearly full: restarting after a snapshot"
-        );
-        self.memory_guard.is_restart_pending = true;
-        self.stop_member();
-    }
-}
-
-impl ShortageDetector {
-    /// `max` is the system's limit.
-    fn update(&mut self, max: usize, size: ProcessSize) {
-        if size.charged < percent_of(max, SHORT_PERCENT) {
-            *self = ShortageDetector::default();
-        } else if self.began_at.take_if(|at| size.resident + max / 10 <= *at).is_some() {
-            self.tolerated = size.charged + max / 100;
-        } else if size.charged >= self.tolerated {
-            self.began_at.get_or_insert(size.resident);
-        }
-    }
-}
-
-/// Whether a process of this `size` is about to reach the limit `max`, and a restart would prevent
-/// that. It would not if the data is simply too large, or if the process was as large at its start.
-fn needs_restart(max: usize, size: usize, initial: usize, used: PoolShares) -> bool {
-    let step = max / 50;
-    size >= percent_of(max, RESTART_PERCENT).max(initial + step)
-        && size.saturating_sub(used.sum()) >= max / 5
-        && used.tree >= step
 }
 
 /// Reading the memory of the process takes about 20 microseconds.
 const REVIEW_EVERY: Duration = Duration::from_millis(20);
 /// The share of the system's limit from which nothing may grow.
 const SHORT_PERCENT: usize = 88;
-/// The share from which a fragmented member restarts.
-const RESTART_PERCENT: usize = 95;
-/// Snapshots always get this part of the system's limit.
-const SNAPSHOT_MEMORY_DIVISOR: usize = 32;
-/// A compaction begins when it would free this part of the budget.
-const WASTE_DIVISOR: usize = 32;
-/// A compaction takes at most this part of the time.
-const COMPACTION_TIME_DIVISOR: u32 = 4;
-/// Returning free pages takes at most this part of the time.
-const RELEASE_PAUSE_FACTOR: u32 = 20;
-
-#[cfg(test)]
-mod tests {
-    use super::{PoolShares, ProcessSize, ShortageDetector, needs_restart};
-
-    /// Whether there is a shortage after each pair of charged and resident size.
-    fn shortages<const N: usize>(sizes: [(usize, usize); N]) -> [bool; N] {
-        let mut detector = ShortageDetector::default();
-        sizes.map(|(charged, resident)| {
-            detector.update(1000, ProcessSize { charged, resident });
-            detector.began_at.is_some()
-        })
-    }
-
-    #[test]
-    fn nothing_grows_while_the_process_is_close_to_its_limit() {
-        let sizes = [879, 880, 900, 885, 870].map(|size| (size, size));
-        assert_eq!(shortages(sizes), [false, true, true, true, false]);
-    }
-
-    #[test]
-    fn free_pages_that_ulimit_counts_can_be_reused_until_the_process_grows_again() {
-        let sizes = [(890, 860), (890, 800), (890, 400), (895, 700), (900, 710)];
-        assert_eq!(shortages(sizes), [true, true, false, false, true]);
-    }
-
-    #[test]
-    fn member_restarts_only_if_that_frees_memory() {
-        let used = PoolShares { tree: 300, watches: 50, buffers: 0 };
-        assert!(needs_restart(1000, 960, 100, used));
-        assert!(!needs_restart(1000, 940, 100, used) && !needs_restart(1000, 960, 950, used));
-        for used in [
-            PoolShares { tree: 800, ..used },
-            PoolShares { watches: 500, ..used },
-            PoolShares { tree: 1, ..used },
-        ] {
-            assert!(!needs_restart(1000, 960, 100, used), "{used:?}");
-        }
-    }
-}
