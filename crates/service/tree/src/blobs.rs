@@ -54,6 +54,9 @@ pub(crate) struct BlobArena {
     spare: Vec<u32>,
     /// For each class, the first chunk that has free slots.
     with_free_slots: [u32; SIZE_CLASSES],
+    /// For each class, the free slots of its chunks. A class may keep one empty chunk, which a
+    /// compaction would not free, and which does not count.
+    gaps: [usize; SIZE_CLASSES],
     large: Vec<Box<[u8]>>,
     large_spare: Vec<u32>,
     /// Where new chunks come from while a tree is being built.
@@ -66,6 +69,7 @@ impl BlobArena {
             chunks: Vec::new(),
             spare: Vec::new(),
             with_free_slots: [NONE; SIZE_CLASSES],
+            gaps: [0; SIZE_CLASSES],
             large: Vec::new(),
             large_spare: Vec::new(),
             reserve: None,
@@ -174,16 +178,22 @@ impl BlobArena {
         let free = self.chunks[number as usize].free;
         self.slot_mut(place)[..2].copy_from_slice(&free.to_le_bytes());
         let chunk = &mut self.chunks[number as usize];
-        let was_full = usize::from(chunk.used) == slots_per_chunk(chunk.class);
+        let (class, slots) = (usize::from(chunk.class), slots_per_chunk(chunk.class));
+        let was_full = usize::from(chunk.used) == slots;
         chunk.free = (place & ((1 << SLOT_BITS) - 1)) as u16;
         chunk.used -= 1;
+        self.gaps[class] += 1;
         if was_full {
             self.link_free_chunk(number);
         }
         let chunk = &self.chunks[number as usize];
+        if chunk.used > 0 {
+            return;
+        }
+        self.gaps[class] -= slots;
         // Free an empty chunk, unless no other chunk of its class has free slots. Without that
         // exception, alternating creates and deletes would allocate a chunk every time.
-        if chunk.used == 0 && (chunk.prev != NONE || chunk.next != NONE) {
+        if chunk.prev != NONE || chunk.next != NONE {
             self.unlink_free_chunk(number);
             self.chunks[number as usize].bytes = Box::default();
             self.spare.push(number);
@@ -238,6 +248,10 @@ impl BlobArena {
             chunk.free = u16::from_le_bytes([chunk.bytes[at], chunk.bytes[at + 1]]);
             slot
         };
+        if chunk.used == 0 {
+            self.gaps[usize::from(class)] += slots_per_chunk(class);
+        }
+        self.gaps[usize::from(class)] -= 1;
         chunk.used += 1;
         if usize::from(chunk.used) == slots_per_chunk(class) {
             self.unlink_free_chunk(number);
@@ -316,8 +330,18 @@ const fn class_of(size: usize) -> u8 {
     (15 + octave as usize * 16 + (steps - 17)) as u8
 }
 
-const fn slots_per_chunk(class: u8) -> usize {
-    CHUNK_SIZE / size_of_class(class)
+/// A table, because every create and delete would otherwise divide.
+fn slots_per_chunk(class: u8) -> usize {
+    static SLOTS: [u16; SIZE_CLASSES] = {
+        let mut slots = [0; SIZE_CLASSES];
+        let mut class = 0;
+        while class < SIZE_CLASSES {
+            slots[class] = (CHUNK_SIZE / size_of_class(class as u8)) as u16;
+            class += 1;
+        }
+        slots
+    };
+    usize::from(SLOTS[usize::from(class)])
 }
 
 fn head_size(name: &[u8], owner: i64) -> usize {

@@ -26,7 +26,6 @@ impl Tree {
     }
 
     /// The memory that a compaction would free, in bytes. [`Tree::memory`] does not include it.
-    /// This takes one step for each 64 KiB that are partly used.
     #[must_use]
     pub fn reclaimable_bytes(&self) -> usize {
         self.nodes.reclaimable_bytes()

@@ -8,17 +8,10 @@ use super::{BlobArena, CHUNK_SIZE, LARGE_BLOB_FLAG, SLOT_BITS, size_of_class, sl
 use crate::slab::NONE;
 
 impl BlobArena {
-    /// The bytes that one pass would free. It visits each chunk that has free slots.
+    /// The bytes that one pass would free.
     pub(crate) fn reclaimable_bytes(&self) -> usize {
-        let chunk = |number: u32| (number != NONE).then(|| &self.chunks[number as usize]);
-        let of_class = |(class, first): (u8, &u32)| {
-            let slots = slots_per_chunk(class);
-            let chunks = std::iter::successors(chunk(*first), |it| chunk(it.next));
-            // A class may keep one empty chunk.
-            let free = chunks.filter(|it| it.used > 0).map(|it| slots - usize::from(it.used));
-            free.sum::<usize>() / slots * CHUNK_SIZE
-        };
-        (0..).zip(&self.with_free_slots).map(of_class).sum()
+        let chunks = (0..).zip(&self.gaps).map(|(class, gaps)| gaps / slots_per_chunk(class));
+        chunks.sum::<usize>() * CHUNK_SIZE
     }
 
     /// Moves a blob if that helps to free its chunk. Returns its handle.
@@ -36,5 +29,45 @@ impl BlobArena {
         to.bytes[offset(moved)..][..size].copy_from_slice(&from.bytes[offset(place)..][..size]);
         self.remove(place);
         moved
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{BlobArena, CHUNK_SIZE, size_of_class};
+    use crate::blobs::SIZE_CLASSES;
+    use base::Rng;
+
+    fn scan_gaps(blobs: &BlobArena) -> [usize; SIZE_CLASSES] {
+        let mut gaps = [0; SIZE_CLASSES];
+        for chunk in blobs.chunks.iter().filter(|chunk| chunk.used > 0) {
+            let slots = CHUNK_SIZE / size_of_class(chunk.class);
+            gaps[usize::from(chunk.class)] += slots - usize::from(chunk.used);
+        }
+        gaps
+    }
+
+    #[test]
+    fn counted_gaps_equal_a_scan_of_the_chunks() {
+        let (mut blobs, mut places, mut rng) = (BlobArena::new(), Vec::new(), Rng::new(0));
+        let mut most_reclaimable = 0;
+        for step in 0..20_000 {
+            let data = vec![0; [10, 1000, 3000, 4000, 5000][rng.below(5) as usize]];
+            let is_growing = step / 1000 % 2 == 0;
+            if places.is_empty() || (is_growing && rng.below(2) == 0) {
+                places.push(blobs.insert(b"n", 0, Some(&data)));
+            } else {
+                let at = rng.below(places.len() as u64) as usize;
+                match rng.below(8) {
+                    0 => places[at] = blobs.compact(places[at]),
+                    1 => places[at] = blobs.set_data(places[at], Some(&data)).0,
+                    _ if is_growing => {}
+                    _ => blobs.remove(places.swap_remove(at)),
+                }
+            }
+            assert_eq!(blobs.gaps, scan_gaps(&blobs), "step {step}");
+            most_reclaimable = most_reclaimable.max(blobs.reclaimable_bytes());
+        }
+        assert!(most_reclaimable > 4 * CHUNK_SIZE);
     }
 }
