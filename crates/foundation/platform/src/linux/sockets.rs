@@ -28,6 +28,16 @@ pub fn set_unacknowledged_timeout(socket: impl AsFd, timeout: Option<Duration>) 
     SockRef::from(&socket).set_tcp_user_timeout(timeout)
 }
 
+/// Makes a TCP socket accept no more data while `bytes` of it have not been sent. Data in flight
+/// does not count, so unlike a small send buffer, this does not slow a distant peer. The socket is
+/// reported as writable below half of `bytes`. Accepted sockets inherit the limit.
+///
+/// # Errors
+/// If the descriptor is not a TCP socket.
+pub fn limit_unsent_bytes(socket: impl AsFd, bytes: u32) -> io::Result<()> {
+    SockRef::from(&socket).set_tcp_notsent_lowat(bytes)
+}
+
 /// Suppresses separate TCP ACKs, so that an ACK travels with the next data.
 ///
 /// # Errors

@@ -21,6 +21,11 @@ pub fn set_unacknowledged_timeout(_: impl AsFd, _: Option<Duration>) -> io::Resu
     Ok(())
 }
 
+/// Does nothing. Only the send buffer limits them.
+pub fn limit_unsent_bytes(_: impl AsFd, _: u32) -> io::Result<()> {
+    Ok(())
+}
+
 pub fn delay_acks(_: impl AsFd) -> io::Result<()> {
     Ok(())
 }

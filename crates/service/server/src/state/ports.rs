@@ -50,7 +50,12 @@ pub(crate) fn bind(listen: &ClientListener) -> io::Result<net::TcpListener> {
     let mut last = io::Error::new(io::ErrorKind::NotFound, "the host has no address");
     for address in addresses {
         match sockets::listen(address, backlog, listen.tcp_keepalive) {
-            Ok(listener) => return Ok(listener),
+            Ok(listener) => {
+                if let Err(error) = platform::limit_unsent_bytes(&listener, UNSENT_BYTES_MAX) {
+                    tracing::debug!(%error, "cannot limit the unsent bytes of client sockets");
+                }
+                return Ok(listener);
+            }
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => return Err(error),
             Err(error) => last = error,
         }
@@ -66,6 +71,9 @@ pub(crate) fn display_address(address: SocketAddr) -> String {
     format!("/{address}")
 }
 
+/// The kernel would otherwise keep megabytes for each client that does not read, and cgroup v2
+/// charges them to the server. The rest of the output stays in buffers that have a limit.
+const UNSENT_BYTES_MAX: u32 = 64 << 10;
 /// The default listen backlog.
 const DEFAULT_LISTEN_BACKLOG: i32 = 1024;
 

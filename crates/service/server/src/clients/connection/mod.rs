@@ -372,6 +372,7 @@ impl Drop for ConnectionTask {
     fn drop(&mut self) {
         self.entry.lock().connection.close();
         self.unregister();
+        self.discard_output();
         self.stream.close_tls();
     }
 }

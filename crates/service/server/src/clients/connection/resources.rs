@@ -3,7 +3,6 @@
 
 use super::idle::IoDelayTimer;
 use super::read::SCRATCH_SIZE;
-use super::send::OutputBuffer;
 use super::{ConnectionTask, TaskLoopAction};
 use crate::process::sync::lock;
 use crate::state::connection_table::ConnectionEntryState;
@@ -153,7 +152,7 @@ impl ConnectionTask {
             (connection.abort_reason()?, connection.timeout())
         };
         self.input = Vec::new();
-        self.outgoing = OutputBuffer::default();
+        self.discard_output();
         self.leave_reply_queue();
         if !matches!(aborted, ConnectionLimitKind::Watches | ConnectionLimitKind::TotalWatches) {
             return Some(TaskLoopAction::End);

@@ -39,7 +39,7 @@ impl OutputBuffer {
     }
 
     /// Writes what the socket accepts. The kernel reports a socket as writable only when a third of
-    /// its buffer is free, which can take a slow reader several seconds.
+    /// its buffer is free and few bytes are unsent, which can take a slow reader several seconds.
     pub(super) fn try_write(&mut self, stream: &TcpStream) {
         self.sent += send(stream, &self.bytes[self.sent..], SEND_NO_SIGNAL).unwrap_or(0);
     }
@@ -107,6 +107,16 @@ impl ConnectionTask {
             if is_last {
                 self.send_final_bytes();
             }
+        }
+    }
+
+    /// Gives up the output that the socket has not accepted. If there is any, closing the socket
+    /// resets the connection. After an orderly close, the kernel would keep the unsent bytes for
+    /// minutes, for a client that does not read them.
+    pub(super) fn discard_output(&mut self) {
+        let OutputBuffer { bytes, sent, .. } = std::mem::take(&mut self.outgoing);
+        if sent < bytes.len() {
+            let _ = SockRef::from(self.stream.socket()).set_linger(Some(Duration::ZERO));
         }
     }
 

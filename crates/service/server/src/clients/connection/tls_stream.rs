@@ -78,8 +78,10 @@ impl TlsClientStream {
     }
 
     /// Ends the stream with `close_notify`, which shows the client that nothing was truncated. The
-    /// socket accepts these few bytes unless the client has stopped reading.
+    /// socket accepts these few bytes unless its send buffer is full.
     pub(super) fn close(&mut self) {
+        // The end of a large response may have reached the limit, although the client is reading.
+        let _ = platform::limit_unsent_bytes(self.socket(), u32::MAX);
         self.stream.get_mut().1.send_close_notify();
         let _ = self.collect_records();
         let _ = self.socket().try_write(&self.records[self.sent..]);
