@@ -16,10 +16,10 @@ use crate::process::sync::lock;
 use crate::settings::Settings;
 use crate::settings::pool::PoolShares;
 use base::Time;
-use last_resort::needs_restart;
 use node::Input;
 use shortage::ShortageDetector;
 use startup_log::StartupLogLimit;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 /// Watches the memory of the process.
@@ -28,6 +28,8 @@ pub(crate) struct MemoryPressureMonitor {
     /// The server's settings, with the current budget.
     settings: Settings,
     system: SystemMemoryLimit,
+    /// What the other charges of a cgroup leave of the system's limit for this process.
+    room: usize,
     workers: usize,
     /// The limits that apply now.
     limits: PoolShares,
@@ -39,6 +41,8 @@ pub(crate) struct MemoryPressureMonitor {
     startup_log: StartupLogLimit,
     /// The size of the process at the first review.
     initial_size: Option<usize>,
+    /// No further watchers are closed before this time.
+    next_eviction: Time,
     /// Whether the member has stopped, and the server restarts when the snapshot has ended.
     is_restart_pending: bool,
 }
@@ -48,6 +52,7 @@ impl MemoryPressureMonitor {
         MemoryPressureMonitor {
             settings: settings.clone(),
             system: SystemMemoryLimit::read(),
+            room: usize::MAX,
             workers: workers.max(1),
             limits: PoolShares::default(),
             reviewed_at: Time::ZERO,
@@ -56,6 +61,7 @@ impl MemoryPressureMonitor {
             next_release: Time::ZERO,
             startup_log: StartupLogLimit::default(),
             initial_size: None,
+            next_eviction: Time::ZERO,
             is_restart_pending: false,
         }
     }
@@ -91,23 +97,21 @@ impl MemberDriver {
             .take()
             .into_iter()
             .for_each(|it| guard.set_system_limit(it));
-        let (size, used, max) =
-            (guard.measure_process(now), self.shared.memory_usage(), guard.system.bytes);
-        let initial = *guard.initial_size.get_or_insert(size.charged);
-        guard.shortage.update(max, size);
+        let others = self.published.other_charges.load(Ordering::Relaxed);
+        guard.room = guard.system.bytes.saturating_sub(others);
+        let (size, used) = (guard.measure_process(now), self.shared.memory_usage());
+        guard.shortage.update(guard.system.bytes, guard.room, size);
         let log_bytes = guard.startup_log.update(guard.settings.memory, used.tree);
         self.member.set_log_backlog_max(log_bytes as u64);
         self.apply_memory_limits(used);
         self.limit_snapshot_memory(size);
         self.discard_tree_if_necessary();
         self.compact_tree(size, since_review);
-        if needs_restart(max, size.charged, initial, used) {
-            self.begin_memory_restart(size.charged);
-        }
+        self.take_last_resort(now, size, used);
     }
 }
 
 /// Reading the memory of the process takes about 20 microseconds.
 const REVIEW_EVERY: Duration = Duration::from_millis(20);
-/// The share of the system's limit from which nothing may grow.
+/// The share of its room from which the process may not grow.
 const SHORT_PERCENT: usize = 88;

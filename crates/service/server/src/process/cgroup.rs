@@ -1,13 +1,13 @@
-//! Finds the memory limit of the process's cgroup, as Docker, Kubernetes, systemd and ECS set it.
+//! Finds the memory limit of the process's cgroup, as Docker, Kubernetes, systemd and ECS set it,
+//! and what the kernel charges against it.
+//!
+//! Source: `memory.stat` in the kernel's `cgroup-v2.rst`, and in `mm/memcontrol.c`.
 
 use std::path::{Path, PathBuf};
 
 /// The lowest memory limit of this process's cgroup and its ancestors, in version 1 or 2.
 pub(super) fn memory_limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64> {
-    let groups = read(Path::new("/proc/self/cgroup"))?;
-    let mounts = read(Path::new("/proc/self/mountinfo")).unwrap_or_default();
-    let directories = groups.lines().flat_map(|line| visible_directories(line, &mounts));
-    let limits = directories.flat_map(|directory| {
+    let limits = directories(&read).into_iter().flat_map(|directory| {
         let value = |file| read(&directory.join(file));
         // In version 1, this line also covers the ancestors that a container cannot see, such as an
         // ECS task or a Kubernetes pod.
@@ -18,6 +18,29 @@ pub(super) fn memory_limit(read: impl Fn(&Path) -> Option<String>) -> Option<u64
         [value("memory.max"), value("memory.high"), value("memory.limit_in_bytes"), inherited]
     });
     limits.filter_map(|text| text?.trim().parse().ok()).min()
+}
+
+/// The `memory.stat` of this process's cgroup. An ancestor's would include other services, so it
+/// is used only if the cgroup has no memory controller.
+pub(super) fn statistics_file(read: impl Fn(&Path) -> Option<String>) -> Option<PathBuf> {
+    let mut files = directories(&read).into_iter().map(|directory| directory.join("memory.stat"));
+    files.find(|file| read(file).is_some())
+}
+
+/// The bytes in a `memory.stat` that the kernel cannot reclaim without swap.
+pub(super) fn unreclaimable_bytes(statistics: &str) -> u64 {
+    let is_version_1 = statistics.lines().any(|line| line.starts_with("total_rss "));
+    let keys = if is_version_1 { UNRECLAIMABLE_IN_VERSION_1 } else { UNRECLAIMABLE_IN_VERSION_2 };
+    let fields = statistics.lines().filter_map(|line| line.split_once(' '));
+    let counted = fields.filter(|(key, _)| keys.contains(key));
+    counted.filter_map(|(_, bytes)| bytes.parse::<u64>().ok()).sum()
+}
+
+/// The directories of this process's cgroup and its ancestors, from the inside out.
+fn directories(read: impl Fn(&Path) -> Option<String>) -> Vec<PathBuf> {
+    let groups = read(Path::new("/proc/self/cgroup")).unwrap_or_default();
+    let mounts = read(Path::new("/proc/self/mountinfo")).unwrap_or_default();
+    groups.lines().flat_map(|line| visible_directories(line, &mounts)).collect()
 }
 
 /// The directories of the cgroup in this line of `/proc/self/cgroup` and of its ancestors, if it
@@ -51,16 +74,25 @@ fn has_memory(list: &str) -> bool {
     list.split(',').any(|name| name == "memory")
 }
 
+/// Version 1 does not charge sockets, and does not tell which kernel memory is reclaimable.
+const UNRECLAIMABLE_IN_VERSION_1: &[&str] = &["total_rss", "total_shmem"];
+/// The key `kernel` would include caches of files, and older kernels lack it.
+const UNRECLAIMABLE_IN_VERSION_2: &[&str] = &[
+    "anon", "shmem", "sock", "kernel_stack", "pagetables", "percpu", "vmalloc", "slab_unreclaimable",
+];
+
 #[cfg(test)]
 mod tests {
     use std::path::Path;
 
+    fn read(groups: &str, mounts: &str, files: &[(&str, &str)], path: &Path) -> Option<String> {
+        let own = [("/proc/self/cgroup", groups), ("/proc/self/mountinfo", mounts)];
+        let found = own.iter().chain(files).find(|(name, _)| Path::new(name) == path);
+        found.map(|(_, text)| (*text).to_owned())
+    }
+
     fn limit(groups: &str, mounts: &str, files: &[(&str, &str)]) -> Option<u64> {
-        super::memory_limit(|path| {
-            let own = [("/proc/self/cgroup", groups), ("/proc/self/mountinfo", mounts)];
-            let found = own.iter().chain(files).find(|(name, _)| Path::new(name) == path);
-            found.map(|(_, text)| (*text).to_owned())
-        })
+        super::memory_limit(|path| read(groups, mounts, files, path))
     }
 
     const VERSION_2: &str = "30 24 0:26 / /sys/fs/cgroup rw shared:4 - cgroup2 cgroup2 rw\n";
@@ -103,6 +135,23 @@ mod tests {
         assert_eq!(limit("4:memory:/ecs/t/c\n", VERSION_1, &[own, task]), Some(200));
         let service = ("/sys/fs/cgroup/memory/q.service/memory.limit_in_bytes", "100\n");
         assert_eq!(limit("4:memory:/ecs/t/c/q.service\n", VERSION_1, &[own, service]), Some(100));
+    }
+
+    #[test]
+    fn charges_are_those_of_the_innermost_cgroup_with_a_memory_controller() {
+        let files = [("/sys/fs/cgroup/memory.stat", ""), ("/sys/fs/cgroup/a/memory.stat", "")];
+        let found = super::statistics_file(|path| read("0::/a/b\n", VERSION_2, &files, path));
+        assert_eq!(found.as_deref(), Some(Path::new(files[1].0)));
+    }
+
+    #[test]
+    fn sockets_and_shared_memory_count_but_caches_do_not() {
+        let version_2 = "anon 1\nfile 9000\nkernel 9000\nkernel_stack 2\npagetables 4\npercpu 8\n\
+                         sock 16\nvmalloc 32\nshmem 64\nanon_thp 9000\nslab_reclaimable 9000\n\
+                         slab_unreclaimable 128\nslab 9000\n";
+        assert_eq!(super::unreclaimable_bytes(version_2), 255);
+        let version_1 = "rss 1\nshmem 2\ntotal_cache 9000\ntotal_rss 4\ntotal_shmem 8\n";
+        assert_eq!(super::unreclaimable_bytes(version_1), 12);
     }
 
     #[test]

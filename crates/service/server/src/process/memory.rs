@@ -6,7 +6,7 @@
 
 use super::cgroup;
 use rustix::process::{Resource, getrlimit};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The memory that the server may use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,8 +65,26 @@ pub(crate) fn percent_of(bytes: usize, percent: usize) -> usize {
 pub(crate) struct SystemMemoryLimit {
     pub(crate) bytes: usize,
     source: &'static str,
-    /// Whether the limit also counts memory that is mapped, but not resident.
-    counts_mapped: bool,
+    scope: LimitScope,
+}
+
+/// What counts toward a limit.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum LimitScope {
+    /// The resident memory of the process.
+    Resident,
+    /// That, and the [`OtherCharges`].
+    Cgroup,
+    /// All memory that the process has mapped, resident or not.
+    Mapped,
+}
+
+/// Reads what a cgroup is charged for beside the memory of this process, and cannot reclaim: socket
+/// buffers, kernel memory, files in tmpfs, and other processes.
+#[derive(Debug)]
+pub(crate) struct OtherCharges {
+    /// `None` if the limit is not a cgroup's.
+    statistics: Option<PathBuf>,
 }
 
 /// The memory of this process, in bytes.
@@ -80,33 +98,58 @@ pub(crate) struct ProcessSize {
 impl SystemMemoryLimit {
     /// Reads the limit, which an operator can change at any time.
     pub(crate) fn read() -> SystemMemoryLimit {
-        let read = |path: &Path| std::fs::read_to_string(path).ok();
+        use LimitScope::{Cgroup, Mapped, Resident};
         let limits = [
-            (platform::machine_memory().map(|it| it.total), "the machine's memory", false),
-            (cgroup::memory_limit(read), "the cgroup's memory limit", false),
-            (getrlimit(Resource::Data).current, "ulimit -d", true),
+            (platform::machine_memory().map(|it| it.total), "the machine's memory", Resident),
+            (cgroup::memory_limit(read_file), "the cgroup's memory limit", Cgroup),
+            (getrlimit(Resource::Data).current, "ulimit -d", Mapped),
             // Allocators and thread stacks reserve much address space that they never use.
-            (getrlimit(Resource::As).current.map(|bytes| bytes / 2), "half of ulimit -v", true),
+            (getrlimit(Resource::As).current.map(|bytes| bytes / 2), "half of ulimit -v", Mapped),
         ];
-        let limits = limits.into_iter().filter_map(|(bytes, source, counts_mapped)| {
-            Some(SystemMemoryLimit { bytes: usize::try_from(bytes?).ok()?, source, counts_mapped })
+        let limits = limits.into_iter().filter_map(|(bytes, source, scope)| {
+            Some(SystemMemoryLimit { bytes: usize::try_from(bytes?).ok()?, source, scope })
         });
         limits.min().unwrap_or(FALLBACK)
     }
 
     /// What the unused stacks of threads take of the limit.
     pub(crate) fn stack_bytes(self) -> usize {
-        if self.counts_mapped { STACK_BYTES } else { 0 }
+        if self.scope == LimitScope::Mapped { STACK_BYTES } else { 0 }
     }
 
     /// The memory that the process uses now.
     pub(crate) fn process_size(self) -> ProcessSize {
         let memory = platform::own_memory().unwrap_or_default();
-        let charged = if self.counts_mapped { memory.mapped_data } else { memory.anonymous };
+        let charged = if self.scope == LimitScope::Mapped { memory.mapped_data } else { memory.anonymous };
         let [charged, resident] =
             [charged, memory.anonymous].map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
         ProcessSize { charged, resident }
     }
+
+    /// Finds the reader of what else counts toward the limit.
+    pub(crate) fn other_charges(self) -> OtherCharges {
+        let statistics = match self.scope {
+            LimitScope::Cgroup => cgroup::statistics_file(read_file),
+            LimitScope::Resident | LimitScope::Mapped => None,
+        };
+        OtherCharges { statistics }
+    }
+}
+
+impl OtherCharges {
+    /// Their size now. The kernel first sums its counters of all CPUs, which can take milliseconds.
+    pub(crate) fn bytes(&self) -> usize {
+        let Some(file) = &self.statistics else { return 0 };
+        let own = || platform::own_memory().unwrap_or_default().anonymous;
+        let before = own();
+        let all = cgroup::unreclaimable_bytes(&read_file(file).unwrap_or_default());
+        // What this process allocates or frees meanwhile must not look like another's.
+        usize::try_from(all.saturating_sub(before.max(own()))).unwrap_or(usize::MAX)
+    }
+}
+
+fn read_file(path: &Path) -> Option<String> {
+    std::fs::read_to_string(path).ok()
 }
 
 /// Whether the system limits the process to so little memory that its threads should share one
@@ -122,13 +165,14 @@ pub(crate) fn memory_for_tree_copy() -> usize {
     let free = platform::machine_memory().and_then(|it| usize::try_from(it.available).ok());
     let limit = SystemMemoryLimit::read();
     allocator::release_free_memory();
-    let room = (limit.bytes / 10 * 9).saturating_sub(limit.process_size().charged);
+    let left = limit.bytes.saturating_sub(limit.other_charges().bytes());
+    let room = (left / 10 * 9).saturating_sub(limit.process_size().charged);
     free.map_or(room, |bytes| room.min(bytes / 2))
 }
 
 /// The limit on a system that reports no limit and no memory size.
 const FALLBACK: SystemMemoryLimit =
-    SystemMemoryLimit { bytes: 8 << 30, source: "default", counts_mapped: false };
+    SystemMemoryLimit { bytes: 8 << 30, source: "default", scope: LimitScope::Resident };
 /// See [`has_little_memory`].
 const LITTLE_MEMORY: usize = 2 << 30;
 /// About what an idle server needs.
@@ -140,7 +184,7 @@ const QUEUE_BYTES_MAX: usize = 64 << 20;
 
 #[cfg(test)]
 mod tests {
-    use super::{FALLBACK, MemoryBudget, SystemMemoryLimit};
+    use super::{FALLBACK, LimitScope, MemoryBudget, SystemMemoryLimit};
 
     #[test]
     fn configured_budget_overrides_the_system() {
@@ -150,11 +194,11 @@ mod tests {
 
     #[test]
     fn pool_leaves_room_for_stacks_if_the_limit_counts_them() {
-        let pool_mib = |counts_mapped| {
-            let limit = SystemMemoryLimit { bytes: 449 << 20, counts_mapped, ..FALLBACK };
+        let pool_mib = |scope| {
+            let limit = SystemMemoryLimit { bytes: 449 << 20, scope, ..FALLBACK };
             MemoryBudget::new(None, limit).pool_bytes() >> 20
         };
-        assert_eq!((pool_mib(false), pool_mib(true)), (324, 300));
+        assert_eq!((pool_mib(LimitScope::Cgroup), pool_mib(LimitScope::Mapped)), (324, 300));
     }
 
     #[test]

@@ -34,6 +34,8 @@ pub(crate) struct PublishedMemberState {
     pub(crate) is_memory_short: AtomicBool,
     /// A new limit of the system, which another thread has read, until the driver takes it.
     pub(crate) system_memory: Mutex<Option<SystemMemoryLimit>>,
+    /// What counts toward that limit beside the memory of the process, in bytes.
+    pub(crate) other_charges: AtomicUsize,
     /// The members that are catching up from this one.
     pub(crate) transfers: Mutex<Vec<four_letter_words::StateTransfer>>,
     /// How much has arrived of the snapshot that this member is receiving or storing.

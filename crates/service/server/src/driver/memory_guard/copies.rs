@@ -10,7 +10,7 @@ impl MemberDriver {
     pub(super) fn limit_snapshot_memory(&self, size: ProcessSize) {
         let (system, tree) = (self.memory_guard.system, self.shared.tree());
         let others = (size.resident + system.stack_bytes()).saturating_sub(tree.walk_memory());
-        let free = percent_of(system.bytes, SHORT_PERCENT).saturating_sub(others);
+        let free = percent_of(self.memory_guard.room, SHORT_PERCENT).saturating_sub(others);
         tree.limit_walk_memory(free.max(system.bytes / SNAPSHOT_MEMORY_DIVISOR));
     }
 
