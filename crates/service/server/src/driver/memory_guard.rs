@@ -71,6 +71,11 @@ impl MemoryPressureMonitor {
         self.startup_log.record_snapshot(result);
     }
 
+    /// The budget, or less if the system has no room for all of it.
+    fn usable_bytes(&self) -> usize {
+        self.settings.memory.bytes.min(self.room)
+    }
+
     fn set_system_limit(&mut self, system: SystemMemoryLimit) {
         self.system = system;
         let budget = MemoryBudget::new(self.settings.config.limits.memory_budget_bytes, system);

@@ -78,7 +78,14 @@ fn has_memory(list: &str) -> bool {
 const UNRECLAIMABLE_IN_VERSION_1: &[&str] = &["total_rss", "total_shmem"];
 /// The key `kernel` would include caches of files, and older kernels lack it.
 const UNRECLAIMABLE_IN_VERSION_2: &[&str] = &[
-    "anon", "shmem", "sock", "kernel_stack", "pagetables", "percpu", "vmalloc", "slab_unreclaimable",
+    "anon",
+    "shmem",
+    "sock",
+    "kernel_stack",
+    "pagetables",
+    "percpu",
+    "vmalloc",
+    "slab_unreclaimable",
 ];
 
 #[cfg(test)]

@@ -120,7 +120,8 @@ impl SystemMemoryLimit {
     /// The memory that the process uses now.
     pub(crate) fn process_size(self) -> ProcessSize {
         let memory = platform::own_memory().unwrap_or_default();
-        let charged = if self.scope == LimitScope::Mapped { memory.mapped_data } else { memory.anonymous };
+        let charged =
+            if self.scope == LimitScope::Mapped { memory.mapped_data } else { memory.anonymous };
         let [charged, resident] =
             [charged, memory.anonymous].map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
         ProcessSize { charged, resident }

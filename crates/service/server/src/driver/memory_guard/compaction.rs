@@ -11,7 +11,7 @@ impl MemberDriver {
     /// Compacts the tree for a short time, if the process is large and that frees much.
     pub(super) fn compact_tree(&mut self, size: ProcessSize, since_review: Duration) {
         let guard = &mut self.memory_guard;
-        let budget = guard.settings.memory.bytes.min(guard.room);
+        let budget = guard.usable_bytes();
         if !guard.is_compacting && size.charged > budget / 2 {
             guard.is_compacting = self.shared.tree().reclaimable_bytes() > budget / WASTE_DIVISOR;
         }

@@ -34,8 +34,8 @@ impl MemberDriver {
     /// on their way to another member.
     pub(crate) fn spare_memory_per_tree(&self) -> usize {
         let used = self.shared.memory_usage();
-        let free = percent_of(self.memory_guard.settings.memory.bytes, SHORT_PERCENT)
-            .saturating_sub(used.sum());
+        let free =
+            percent_of(self.memory_guard.usable_bytes(), SHORT_PERCENT).saturating_sub(used.sum());
         free / 3 / (used.tree / 100).max(1)
     }
 }

@@ -31,8 +31,8 @@ impl MemoryPressureMonitor {
     /// The limits of each connection. Every worker may build one reply beyond the buffers' limit,
     /// so the default for a reply halves until they all fit, and doubles if there is room to spare.
     fn connection_limits(&self, used: PoolShares) -> ConnectionLimits {
-        let free = percent_of(self.settings.memory.bytes, SHORT_PERCENT)
-            .saturating_sub(used.tree + used.watches);
+        let free =
+            percent_of(self.usable_bytes(), SHORT_PERCENT).saturating_sub(used.tree + used.watches);
         let spare = free.saturating_sub(self.limits.buffers) / self.workers;
         let mut limits = ResourceLimits::of_connection(&self.settings, spare);
         let fitting = (free / self.workers).max(self.settings.keeper.field_size_max * 2);
