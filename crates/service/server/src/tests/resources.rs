@@ -58,6 +58,33 @@ fn a_list_of_shared_watches_that_would_exhaust_the_memory_is_refused() {
 }
 
 #[test]
+fn quiet_server_updates_its_limits_as_watches_grow() {
+    // No timer of the member may expire, because that also causes a review.
+    let hour = "3600000";
+    let server = TestServer::start(&[
+        ("quorate.memoryBudget", "1g"),
+        ("minSessionTimeout", hour),
+        ("maxSessionTimeout", hour),
+        ("znode.container.checkIntervalMs", hour),
+    ]);
+    let mut key = Client::open(server.address);
+    let before = metric(&server, "max_tree_bytes");
+    assert_eq!(watch(&mut key, "/missing"), super::NO_NODE);
+    await_metric(&server, "max_tree_bytes", |limit| limit < before);
+}
+
+#[test]
+fn client_that_is_disconnected_for_not_reading_leaves_nothing_in_the_kernel() {
+    let limits = [("quorate.maxBufferBytes", "2m"), ("quorate.maxReplyBytes", "100m")];
+    let server = TestServer::start(&limits);
+    let mut stalled = Client::open(server.address);
+    ask_for_60_megabytes(&server, &mut stalled);
+    await_metric(&server, "client_limit_refusals", |count| count == 1);
+    let end = std::io::copy(&mut stalled.stream, &mut std::io::sink());
+    assert_eq!(end.map_err(|error| error.kind()), Err(std::io::ErrorKind::ConnectionReset));
+}
+
+#[test]
 fn clients_that_do_not_read_are_disconnected_and_a_fast_reader_is_not() {
     let server = TestServer::start(&[("quorate.maxBufferBytes", "4m")]);
     let mut fast = Client::open(server.address);
