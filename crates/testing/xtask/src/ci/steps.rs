@@ -271,7 +271,8 @@ fn container_steps() -> impl Iterator<Item = Step> {
         let line = format!("{check} catch-up --systems ZooKeeper,{engine}");
         step(format!("containers-catch-up-{engine}"), line)
     });
-    [step("containers-capacity", format!("{check} capacity"))].into_iter().chain(catch_up)
+    let charges = step("containers-cgroup-v2", "interop/containers/cgroup-v2 \"$QUORATE_BIN\"");
+    [step("containers-capacity", format!("{check} capacity")), charges].into_iter().chain(catch_up)
 }
 
 /// A simulator and the seeds that it must pass.
