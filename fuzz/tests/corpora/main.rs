@@ -5,10 +5,9 @@
 
 #![allow(clippy::unwrap_used)] // in a test, a panic is a failure
 
-mod meter;
 mod mutate;
-mod watch_memory;
 
+use allocator::meter;
 use base::Rng;
 use quorate_fuzz::{TARGETS, Target};
 use std::collections::BTreeSet;

@@ -4,6 +4,8 @@
 //! # Invariants
 //! - A setting that the operator has made in the environment is never overridden.
 
+pub mod meter;
+
 /// Makes all threads allocate from one arena. Call it before a second thread starts.
 ///
 /// By default, glibc gives each thread its own arena, and a thread cannot reuse the free memory in

@@ -5,6 +5,7 @@ pub(crate) mod certificates;
 pub(crate) mod client;
 mod ends;
 mod ensemble;
+mod estimates;
 mod full_disk;
 mod limits;
 mod moving;
@@ -15,6 +16,7 @@ mod slow_disk;
 mod space;
 mod state_transfer;
 mod top;
+mod watch_estimates;
 
 use crate::{LockError, Options, Server, StartError};
 use client::{Client, create, get, set, word};
@@ -23,6 +25,9 @@ use std::net::SocketAddr;
 use std::path::Path;
 use storage::simulated::{DiskOperation, SimulatedDisk};
 use wire::{ErrorCode, OpCode, xid};
+
+#[global_allocator]
+static METER: allocator::meter::Meter = allocator::meter::Meter;
 
 const NO_NODE: i32 = -101;
 

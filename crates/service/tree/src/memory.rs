@@ -71,7 +71,8 @@ pub const fn acl_memory(entries: usize, encoded_size: usize) -> usize {
 
 /// The memory of a znode apart from its path and data: its record, digest and index entries.
 pub const NODE_MEMORY: usize = 128;
-/// The memory of a session in the tree and in the member's table of deadlines.
-pub const SESSION_MEMORY: usize = 256;
+/// The memory of a session in the tree, in the member's table of deadlines, and in the index of
+/// ephemeral znodes.
+pub const SESSION_MEMORY: usize = 320;
 /// A step copies at most 1 MiB.
 const NODES_PER_COMPACTION_STEP: u32 = 256;

@@ -11,8 +11,10 @@
 use super::{ClientStream, ConnectionTask, TaskLoopAction};
 use crate::server;
 use crate::service::SharedServerState;
+use crate::state::limits::buffers::GRANULARITY_BYTES;
 use crate::tests::client::{create, get};
 use crate::worker::ConnectionCountGuard;
+use allocator::meter::heap_size_of;
 use jute::Encode;
 use std::future::Future;
 use std::io::{self, Write};
@@ -194,6 +196,30 @@ fn readers_beside_each_other_are_all_answered() {
             }
         }
     }
+}
+
+#[test]
+fn idle_connection_takes_less_than_is_left_uncounted() {
+    let (state, requests) = (service(1), encode_get_requests(500));
+    let mut reader = Reader::new(&state, 0);
+    let mut replies = vec![0; 500 * reader.exchange_without_socket(&encode_get_requests(1))];
+    let Reader { runtime, mut task, mut client, .. } = reader;
+    runtime.block_on(exchange(&mut task, &mut client, &requests, &mut replies));
+    assert_eq!(state.shared.buffers.bytes(), 0);
+    let real = heap_size_of(task);
+    assert!((1..GRANULARITY_BYTES).contains(&real), "{real}");
+}
+
+#[test]
+fn counted_buffers_are_what_a_stalled_connection_takes() {
+    let state = service(1);
+    let Reader { runtime: _runtime, mut task, .. } = Reader::new(&state, 0);
+    // The connection stops at its limit of unread replies, and keeps the remaining requests.
+    task.feed_buffered_input(&encode_get_requests(50_000));
+    task.update_buffer_usage();
+    let (counted, real) = (state.shared.buffers.bytes(), heap_size_of(task));
+    assert!(counted > 500_000, "{counted}");
+    assert!((counted..counted + 2 * GRANULARITY_BYTES).contains(&real), "{counted}, {real}");
 }
 
 /// Runs each reader on its own thread, but creates the second reader only after the first has

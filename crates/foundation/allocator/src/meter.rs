@@ -1,40 +1,40 @@
-//! An allocator that counts the memory that the calling thread holds.
+//! An allocator that counts the memory that the calling thread holds, for tests.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 
-/// The system allocator, with counters.
-pub(crate) struct Meter;
+/// The system allocator, with counters. A test binary makes it its `#[global_allocator]`.
+#[derive(Debug)]
+pub struct Meter;
 
 thread_local! {
     static HELD: Cell<usize> = const { Cell::new(0) };
     static PEAK: Cell<usize> = const { Cell::new(0) };
-    static FOOTPRINT: Cell<usize> = const { Cell::new(0) };
+    static FREED: Cell<usize> = const { Cell::new(0) };
 }
 
 /// Runs `act`, and returns the peak number of bytes that it held in addition to the memory held
 /// before.
-pub(crate) fn peak_of(act: impl FnOnce()) -> usize {
+pub fn peak_of(act: impl FnOnce()) -> usize {
     let before = HELD.get();
     PEAK.set(before);
     act();
     PEAK.get().saturating_sub(before)
 }
 
-/// Runs `build`, and returns its result with the memory that it has left allocated, including
-/// glibc's headers and padding.
-pub(crate) fn footprint_of<T>(build: impl FnOnce() -> T) -> (T, usize) {
-    let before = FOOTPRINT.get();
-    let built = build();
-    (built, FOOTPRINT.get().wrapping_sub(before))
+/// Drops `value`, and returns the heap memory that this frees, with the allocator's overhead.
+pub fn heap_size_of<T>(value: T) -> usize {
+    let before = FREED.get();
+    drop(value);
+    FREED.get().wrapping_sub(before)
 }
 
-fn chunk_size(size: usize) -> usize {
+/// What glibc takes for an allocation on a 64-bit system.
+fn block_size(size: usize) -> usize {
     (size + 8).next_multiple_of(16).max(32)
 }
 
 fn grow(size: usize) {
-    FOOTPRINT.try_with(|sum| sum.set(sum.get().wrapping_add(chunk_size(size)))).ok();
     // An exiting thread no longer has counters, and is not being measured.
     let held = HELD.try_with(|held| {
         held.set(held.get().saturating_add(size));
@@ -46,8 +46,8 @@ fn grow(size: usize) {
 }
 
 fn shrink(size: usize) {
-    FOOTPRINT.try_with(|sum| sum.set(sum.get().wrapping_sub(chunk_size(size)))).ok();
     HELD.try_with(|held| held.set(held.get().saturating_sub(size))).ok();
+    FREED.try_with(|freed| freed.set(freed.get().wrapping_add(block_size(size)))).ok();
 }
 
 // SAFETY: every call goes to the system's allocator unchanged; the counters are plain cells of the

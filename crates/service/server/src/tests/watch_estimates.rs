@@ -1,6 +1,6 @@
 //! Compares the estimated memory of watches with what the allocator has handed out.
 
-use crate::meter::footprint_of;
+use allocator::heap_size_of;
 use base::ConnectionId;
 use keeper::{WatchTable, total_watch_memory};
 use wire::EventType;
@@ -50,8 +50,9 @@ fn the_estimate_covers_the_memory_and_wastes_less_than_half_of_it() {
         (1, 10_000, 1, 10_000),
     ] {
         let shape = Shape { paths, sharers, stride, connections };
-        let (table, actual) = footprint_of(|| table_of(shape));
+        let table = table_of(shape);
         let usage = table.total_usage();
+        let actual = heap_size_of(table);
         assert!((actual..actual * 3 / 2).contains(&usage.bytes), "{shape:?} {usage:?} {actual}");
         let path_bytes = paths as usize * path(0).len();
         let bounds =
@@ -63,19 +64,17 @@ fn the_estimate_covers_the_memory_and_wastes_less_than_half_of_it() {
 #[test]
 fn a_watch_that_many_clients_share_takes_about_a_byte() {
     let shape = Shape { paths: 1000, sharers: 1000, stride: 1, connections: 1000 };
-    let (table, actual) = footprint_of(|| table_of(shape));
-    assert!(actual < 2 * table.count(), "{actual}");
+    let actual = heap_size_of(table_of(shape));
+    assert!(actual < 2_000_000, "{actual}");
 }
 
 #[test]
 fn a_few_survivors_do_not_keep_the_memory_of_a_runaway_client() {
-    let (table, actual) = footprint_of(|| {
-        let mut table = table_of(Shape { paths: 200_000, sharers: 1, stride: 0, connections: 1 });
-        table.watch_data(connection(1), "/late");
-        table.triggered(EventType::NodeDeleted, &path(0));
-        table.remove_connection(connection(0));
-        table
-    });
+    let mut table = table_of(Shape { paths: 200_000, sharers: 1, stride: 0, connections: 1 });
+    table.watch_data(connection(1), "/late");
+    table.triggered(EventType::NodeDeleted, &path(0));
+    table.remove_connection(connection(0));
     assert_eq!(table.count(), 1);
+    let actual = heap_size_of(table);
     assert!(actual < 300_000, "{actual}");
 }
