@@ -1,10 +1,10 @@
 //! Estimates the memory that stored data needs, without building the tree.
 //!
 //! The estimate is [`tree::Tree::memory`] of the tree that recovery would build. A first read of
-//! the log finds the paths that it writes. The snapshot's other znodes are only summed. The written
-//! ones go into a table of sizes, on which the log is then replayed, so that overwrites and deletes
-//! count as they do in the tree. The table has a fixed maximum size; if the log writes more znodes
-//! than that, the files are read once for each part of them.
+//! the log finds the paths that it writes. Znodes that it overwrites or deletes go into a table of
+//! sizes, on which the log is then replayed. All others are only summed, so a bulk load needs no
+//! table. If the table is full, the files are read once for each part of its znodes. The number of
+//! parts is bounded, which keeps the time linear.
 //!
 //! Guarantees: nothing is written or locked, and a server may write and purge the files meanwhile.
 
@@ -28,7 +28,7 @@ use requests::RequestReplay;
 use std::io;
 use std::path::{Path, PathBuf};
 use storage::{Compression, DataDirs, Error, Recovery, RecoveryOptions, SnapshotFile, StdDisk};
-use table::{PathFilter, ZnodeTable, path_key};
+use table::{WrittenPaths, ZnodeTable, path_key};
 use totals::{Totals, Znode};
 use wire::EphemeralOwnerCodec;
 
@@ -77,15 +77,27 @@ struct Estimator<'a> {
     recovery: RecoveryOptions,
     owners: EphemeralOwnerCodec,
     auth: &'a auth::Config,
-    /// The maximum number of znodes in the table.
+    /// The maximum number of znodes in the table of the first part.
     table_max: usize,
+    /// How often the files were replayed.
+    #[cfg(test)]
+    replays: std::cell::Cell<usize>,
 }
 
 impl<'a> Estimator<'a> {
     fn new(dirs: DataDirs, engine: EngineKind, settings: &'a Settings) -> Self {
         let recovery = RecoveryOptions { create_dirs: false, ..settings.recovery_options() };
         let (owners, auth) = (settings.keeper.owners, &settings.keeper.auth);
-        Estimator { dirs, engine, recovery, owners, auth, table_max: TABLE_ZNODES_MAX }
+        Estimator {
+            dirs,
+            engine,
+            recovery,
+            owners,
+            auth,
+            table_max: TABLE_ZNODES_MAX,
+            #[cfg(test)]
+            replays: 0.into(),
+        }
     }
 
     /// Open files outlive a purge, so a purge can interfere only between listing the files and
@@ -153,23 +165,26 @@ impl<'a> Estimator<'a> {
         if let Some(snapshot) = snapshot {
             log.files.add(&snapshot.path)?;
         }
-        let (mut written, mut log_entries) = (PathFilter::default(), 0);
+        let (mut written, mut log_entries) = (WrittenPaths::default(), 0);
         log.read(&mut |entry| {
             log_entries += 1;
             match entry {
                 LogEntry::Txn(record) => written.add_txn(&record.txn),
-                LogEntry::Request(request, _) => requests::add_paths(&request, &mut written),
+                LogEntry::Request(request, _) => {
+                    requests::add_paths(&request, &mut written.changed)
+                }
             }
         })?;
         // A request's outcome depends on other znodes, so they cannot be split into parts. The log
         // of requests is limited instead: a member must be able to load it at once.
-        let table_max = if log.has_requests() { usize::MAX } else { self.table_max };
+        let mut table_max = if log.has_requests() { usize::MAX } else { self.table_max };
         let (mut totals, mut first_key) = (Totals::default(), Some(0));
         while let Some(first) = first_key {
             let mut table = ZnodeTable::new(first, table_max);
             self.replay(snapshot, &mut log, &written, (&mut table, &mut totals))?;
             table.znodes().for_each(|znode| totals.add(znode));
             first_key = table.next_first_key();
+            table_max = table_max.max(table.estimate_all_parts() / LATER_PARTS);
         }
         let snapshot = snapshot.map(|snapshot| snapshot.path.clone());
         let missing_log_dir = (!open_files::exists(&self.dirs.logs())?).then(|| self.dirs.logs());
@@ -182,9 +197,11 @@ impl<'a> Estimator<'a> {
         &self,
         snapshot: Option<&SnapshotFile>,
         log: &mut StoredLog,
-        written: &PathFilter,
+        written: &WrittenPaths,
         (table, totals): (&mut ZnodeTable, &mut Totals),
     ) -> Result<(), Error> {
+        #[cfg(test)]
+        self.replays.update(|count| count + 1);
         let mut requests = RequestReplay::new(self.auth);
         let has_requests = log.has_requests();
         let visit = |totals: &mut Totals, record: &wire::NodeRecord<'_>, acl| {
@@ -193,11 +210,13 @@ impl<'a> Estimator<'a> {
             let (key, znode) =
                 (path_key(&record.path), Znode::new(&record.path, record.data, acl, owner));
             if has_requests {
-                requests.restore(record, owner, written);
+                requests.restore(record, owner, &written.changed);
             }
-            if written.may_contain(key) {
+            // A fuzzy snapshot may have a znode that the log creates, and which counts there.
+            let is_in_log = written.created.may_contain(key) && log.has(Zxid(record.stat.czxid));
+            if written.changed.may_contain(key) {
                 table.insert(key, znode);
-            } else if table.is_first_part() {
+            } else if table.is_first_part() && !is_in_log {
                 totals.add(&znode);
             }
         };
@@ -208,7 +227,9 @@ impl<'a> Estimator<'a> {
             None => totals.scan_new_tree(visit),
         }
         log.read(&mut |entry| match entry {
-            LogEntry::Txn(record) => table.apply(record.header.client_id, &record.txn, totals),
+            LogEntry::Txn(record) => {
+                table.apply(record.header.client_id, &record.txn, &written.changed, totals)
+            }
             LogEntry::Request(request, ids) => requests.execute(&request, ids, table, totals),
         })
     }
@@ -216,5 +237,8 @@ impl<'a> Estimator<'a> {
 
 /// A table of this many znodes takes about 30 MiB.
 const TABLE_ZNODES_MAX: usize = 400_000;
+/// The later tables are so large that about this many hold all znodes. Above 3.2 million changed
+/// znodes they thus take 10 bytes for each, where the tree takes over 128.
+const LATER_PARTS: usize = 8;
 /// How often the files are listed if a server purges them before they are open.
 const ATTEMPTS_MAX: u32 = 10;

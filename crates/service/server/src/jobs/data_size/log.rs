@@ -56,6 +56,11 @@ impl StoredLog {
         self.engine.capabilities().order == OrderingMode::Requests
     }
 
+    /// Whether this zxid is in the range that the first read has found.
+    pub(super) fn has(&self, zxid: Zxid) -> bool {
+        self.after < zxid && Some(zxid) <= self.end
+    }
+
     /// Passes each entry to `visit`, in order.
     pub(super) fn read(&mut self, visit: &mut dyn FnMut(LogEntry<'_>)) -> Result<(), Error> {
         let (mut last, mut failure) = (self.after, None);

@@ -33,6 +33,12 @@ impl ZnodeTable {
         self.end_key
     }
 
+    /// About how many znodes all parts have, if this one is full. Keys are evenly distributed.
+    pub(super) fn estimate_all_parts(&self) -> usize {
+        let keys = self.end_key.unwrap_or(u64::MAX) - self.first_key;
+        self.znodes.len().saturating_mul((u64::MAX / keys.max(1)) as usize)
+    }
+
     pub(super) fn znodes(&self) -> impl Iterator<Item = &Znode> {
         self.znodes.values()
     }
@@ -58,13 +64,24 @@ impl ZnodeTable {
 
     /// Applies a transaction. A fuzzy snapshot may already have a znode that is created here. The
     /// create replaces it, and the later transactions bring it up to date again.
-    pub(super) fn apply(&mut self, session: i64, txn: &Txn<'_>, totals: &mut Totals) {
+    pub(super) fn apply(
+        &mut self,
+        session: i64,
+        txn: &Txn<'_>,
+        changed: &PathFilter,
+        totals: &mut Totals,
+    ) {
         match txn {
             Txn::Create(create) => {
                 let acl = totals.acl_index(&create.acl.to_vec());
                 let owner = create.ephemeral.then_some(SessionId(session));
                 let znode = Znode::new(&create.path, create.data, acl, owner);
-                self.insert(path_key(&create.path), znode);
+                let key = path_key(&create.path);
+                if changed.may_contain(key) {
+                    self.insert(key, znode);
+                } else if self.is_first_part() {
+                    totals.add(&znode);
+                }
             }
             Txn::Delete { path, .. } => self.remove(path_key(path)),
             Txn::SetData { path, data, .. } => {
@@ -79,12 +96,36 @@ impl ZnodeTable {
                 // The totals omit the znodes of closed sessions anyway. This only frees their room.
                 let paths = paths.iter().flat_map(|paths| paths.iter());
                 paths.for_each(|path| self.remove(path_key(&path)));
-                totals.sessions.remove(&SessionId(session));
+                totals.close_session(SessionId(session));
             }
             Txn::Multi(multi) if !multi.has_failed() => {
-                multi.iter().for_each(|(_, txn)| self.apply(session, &txn, totals));
+                multi.iter().for_each(|(_, txn)| self.apply(session, &txn, changed, totals));
             }
             Txn::Multi(_) | Txn::Check { .. } | Txn::Error(_) => {}
+        }
+    }
+}
+
+/// The paths that a log writes.
+#[derive(Debug, Default)]
+pub(super) struct WrittenPaths {
+    pub(super) created: PathFilter,
+    /// The paths that need the table, because a write depends on the znode's earlier size.
+    pub(super) changed: PathFilter,
+}
+
+impl WrittenPaths {
+    pub(super) fn add_txn(&mut self, txn: &Txn<'_>) {
+        match txn {
+            Txn::Create(create) => self.created.add(&create.path),
+            Txn::Delete { path, .. } | Txn::SetData { path, .. } | Txn::SetAcl { path, .. } => {
+                self.changed.add(path);
+            }
+            Txn::Multi(multi) => multi.iter().for_each(|(_, txn)| self.add_txn(&txn)),
+            Txn::Check { .. }
+            | Txn::CreateSession { .. }
+            | Txn::CloseSession { .. }
+            | Txn::Error(_) => {}
         }
     }
 }
@@ -104,21 +145,6 @@ impl PathFilter {
     pub(super) fn add(&mut self, path: &str) {
         let (byte, bit) = filter_position(path_key(path));
         self.0[byte] |= bit;
-    }
-
-    /// Adds the paths that a transaction writes.
-    pub(super) fn add_txn(&mut self, txn: &Txn<'_>) {
-        match txn {
-            Txn::Create(create) => self.add(&create.path),
-            Txn::Delete { path, .. } | Txn::SetData { path, .. } | Txn::SetAcl { path, .. } => {
-                self.add(path);
-            }
-            Txn::Multi(multi) => multi.iter().for_each(|(_, txn)| self.add_txn(&txn)),
-            Txn::Check { .. }
-            | Txn::CreateSession { .. }
-            | Txn::CloseSession { .. }
-            | Txn::Error(_) => {}
-        }
     }
 
     pub(super) fn may_contain(&self, key: u64) -> bool {

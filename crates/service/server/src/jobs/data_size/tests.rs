@@ -57,14 +57,45 @@ impl Fixture {
             if matches!(txn, Txn::CloseSession { .. }) {
                 self.sessions[slot] += 5; // an id is never used again
             }
-            let (zxid, op) = (self.tree.last_zxid().next(), txn.op().number());
-            let header = TxnHeader { client_id: session, cxid: 0, zxid: zxid.0, time: 0, op };
-            let (record, mut payload) = (TxnRecord { header, txn, digest: None }, Vec::new());
-            record.encode(&mut payload);
-            self.log.append(zxid, &payload).unwrap();
-            self.tree.replay(&record);
+            self.append(session, txn);
         }
         self.log.commit().unwrap();
+    }
+
+    /// Creates the znodes `/0`, `/1` and so on, or overwrites those that exist.
+    fn load(&mut self, znodes: std::ops::Range<usize>) {
+        let encoded = 0_i32.to_be_bytes();
+        for number in znodes {
+            let (path, data) = (format!("/{number}"), Some(&b"data"[..number % 5]));
+            let txn = if self.tree.find(&path).is_some() {
+                Txn::SetData { path: path.into(), data: None, version: 1, reconfig: false }
+            } else {
+                let acl = EncodedAclList::decode(&mut Reader::new(&encoded)).unwrap().unwrap();
+                let (kind, path, ephemeral) = (CreateKind::Create, path.into(), false);
+                Txn::Create(CreateTxn { kind, path, data, acl, ephemeral, parent_cversion: -1 })
+            };
+            self.append(1, txn);
+        }
+        self.log.commit().unwrap();
+    }
+
+    fn append(&mut self, session: i64, txn: Txn<'_>) {
+        let (zxid, op) = (self.tree.last_zxid().next(), txn.op().number());
+        let header = TxnHeader { client_id: session, cxid: 0, zxid: zxid.0, time: 0, op };
+        let (record, mut payload) = (TxnRecord { header, txn, digest: None }, Vec::new());
+        record.encode(&mut payload);
+        self.log.append(zxid, &payload).unwrap();
+        self.tree.replay(&record);
+    }
+
+    /// How often an estimate replays the files.
+    fn replays(&self, table_max: usize) -> usize {
+        self.assert_exact("", table_max);
+        let settings = settings("");
+        let estimator = Estimator::new(self.dirs.clone(), EngineKind::Zab, &settings);
+        let estimator = Estimator { table_max, ..estimator };
+        estimator.estimate().unwrap();
+        estimator.replays.get()
     }
 
     fn snapshot(&mut self, compression: Compression) -> PathBuf {
@@ -121,6 +152,19 @@ fn snapshot_that_is_ahead_of_its_name_counts_nothing_twice() {
     std::fs::rename(&file, file.with_file_name("snapshot.64")).unwrap();
     fixture.write(50);
     assert_eq!(fixture.assert_exact("", 50).log_entries, 550);
+}
+
+#[test]
+fn number_of_replays_does_not_grow_with_the_log() {
+    let mut fixture = Fixture::new(5);
+    fixture.load(0..2000);
+    let file = fixture.snapshot(Compression::None);
+    // The snapshot is fuzzy: it has 1,000 znodes that the log creates after its zxid.
+    std::fs::rename(&file, file.with_file_name(format!("snapshot.{:x}", 1000))).unwrap();
+    fixture.load(2000..10_000);
+    assert_eq!(fixture.replays(100), 1, "a bulk load needs no table");
+    fixture.load(0..10_000);
+    assert!((2..=LATER_PARTS + 2).contains(&fixture.replays(100)));
 }
 
 #[test]

@@ -159,6 +159,11 @@ impl Totals {
         sums.acls.extend(znode.acl);
     }
 
+    pub(super) fn close_session(&mut self, session: SessionId) {
+        self.sessions.remove(&session);
+        self.ephemeral.remove(&session);
+    }
+
     /// A tree holds all ACLs of a snapshot until it is complete.
     pub(super) fn add_unused_acls(&mut self) {
         self.persistent.acls.extend(self.acl_indexes.values());
