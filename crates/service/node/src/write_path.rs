@@ -90,4 +90,14 @@ pub(crate) trait WritePath: Debug + Sync {
         tree: &mut Tree,
         items: Vec<(Zxid, ItemBytes)>,
     ) -> Result<(), Zxid>;
+
+    /// Like [`WritePath::replay`], for entries that another call of either function continues.
+    fn replay_part(
+        &self,
+        keeper: &Arc<keeper::Config>,
+        tree: &mut Tree,
+        items: Vec<(Zxid, ItemBytes)>,
+    ) -> Result<(), Zxid> {
+        self.replay(keeper, tree, items)
+    }
 }

@@ -20,6 +20,21 @@ pub fn replay(
     tree: &mut Tree,
     requests: impl IntoIterator<Item = (Zxid, broadcast::ItemBytes)>,
 ) -> Result<(), Zxid> {
+    replay_part(config, tree, requests)?;
+    tree.set_settings(Vec::new());
+    tree.set_owner_rules(config.owners);
+    Ok(())
+}
+
+/// Like [`replay`], but the tree keeps its settings record, so that more requests can follow.
+///
+/// # Errors
+/// As for [`replay`].
+pub fn replay_part(
+    config: &Arc<Config>,
+    tree: &mut Tree,
+    requests: impl IntoIterator<Item = (Zxid, broadcast::ItemBytes)>,
+) -> Result<(), Zxid> {
     let mut keeper = Keeper::new(Arc::clone(config), WallTime(0));
     let (mut table, mut submissions) = (WatchTable::default(), SubmissionQueue::default());
     let (mut engine_requests, now) = (EngineRequests::default(), Time::ZERO);
@@ -46,7 +61,5 @@ pub fn replay(
             return Err(at);
         }
     }
-    tree.set_settings(Vec::new());
-    tree.set_owner_rules(config.owners);
     Ok(())
 }

@@ -21,6 +21,9 @@ use wire::quorum::Membership;
 /// A zxid, and the time of its entry if the log has that entry.
 type TimedZxid = (Zxid, Option<WallTime>);
 
+/// Consecutive entries.
+type Items = Vec<(Zxid, ItemBytes)>;
+
 /// The data of an engine that keeps a journal.
 #[derive(Debug)]
 pub struct PointInTimeReader<'a, D> {
@@ -71,10 +74,7 @@ impl<D: Disk> PointInTimeReader<'_, D> {
         let intervals = self.intervals(&past)?;
         let (mut candidates, mut found) = (&intervals[..], None);
         while let (earlier, [interval, later @ ..]) = candidates.split_at(candidates.len() / 2) {
-            let items = self.items(&past, *interval)?;
-            let is_before =
-                |(_, item): &&(Zxid, ItemBytes)| self.write_path().entry_time(item) <= Some(time.0);
-            let last = items.iter().take_while(is_before).last().map(|(at, _)| *at);
+            let last = self.last_before(&past, *interval, time)?;
             found = last.or(found);
             candidates = if last.is_some() { later } else { earlier };
         }
@@ -91,20 +91,48 @@ impl<D: Disk> PointInTimeReader<'_, D> {
     pub fn covered_ranges(&self) -> Result<Vec<[TimedZxid; 2]>, MigrateError> {
         let (past, mut covered) = (self.scan()?, Vec::new());
         let intervals = self.intervals(&past)?;
-        let point = |(at, item): &(Zxid, ItemBytes)| {
-            (*at, self.write_path().entry_time(item).map(WallTime))
-        };
         for range in past.ranges(&self.snapshots()?) {
             let inside = || intervals.iter().filter(|(from, _)| range.contains(from));
             let (Some(first), Some(last)) = (inside().next(), inside().next_back()) else {
                 continue;
             };
-            covered.push([
-                self.items(&past, *first)?.first().map_or((first.0, None), point),
-                self.items(&past, *last)?.last().map_or((last.0, None), point),
-            ]);
+            covered.push([self.ends(&past, *first)?[0], self.ends(&past, *last)?[1]]);
         }
         Ok(covered)
+    }
+
+    /// The zxid before the first entry of the interval that is later than `time`.
+    fn last_before(
+        &self,
+        past: &PastLog,
+        interval: (Zxid, Zxid),
+        time: WallTime,
+    ) -> Result<Option<Zxid>, MigrateError> {
+        let (mut last, mut is_past) = (None, false);
+        self.read_items(past, interval, &mut |items| {
+            for (at, item) in items {
+                is_past |= self.write_path().entry_time(&item) > Some(time.0);
+                if !is_past {
+                    last = Some(at);
+                }
+            }
+            Ok(())
+        })?;
+        Ok(last)
+    }
+
+    /// The first and the last entry of the interval, or its snapshot if it has none.
+    fn ends(&self, past: &PastLog, interval: (Zxid, Zxid)) -> Result<[TimedZxid; 2], MigrateError> {
+        let point = |(at, item): &(Zxid, ItemBytes)| {
+            (*at, self.write_path().entry_time(item).map(WallTime))
+        };
+        let (mut first, mut last) = (None, None);
+        self.read_items(past, interval, &mut |items| {
+            first = first.or(items.first().map(point));
+            last = items.last().map(point).or(last);
+            Ok(())
+        })?;
+        Ok([first, last].map(|end| end.unwrap_or((interval.0, None))))
     }
 
     fn scan(&self) -> Result<PastLog, MigrateError> {
@@ -144,8 +172,7 @@ impl<D: Disk> PointInTimeReader<'_, D> {
             else {
                 break;
             };
-            let items = self.items(past, (tree.last_zxid(), zxid))?;
-            if !found.insert(self.replay_entries(tree, items)?).is_fuzzy() {
+            if !found.insert(self.replay_up_to(past, tree, zxid)?).is_fuzzy() {
                 break;
             }
         }
@@ -164,40 +191,59 @@ impl<D: Disk> PointInTimeReader<'_, D> {
         Ok(restorer.tree)
     }
 
-    /// The entries after the first zxid, up to the second.
-    fn items(
+    /// Passes on the entries after the first zxid, up to the second, in parts that fit into memory.
+    fn read_items(
         &self,
         past: &PastLog,
         interval: (Zxid, Zxid),
-    ) -> Result<Vec<(Zxid, ItemBytes)>, MigrateError> {
-        let log = past.read(&WriteIgnoringDisk::new(self.disk), &self.dirs.logs(), interval)?;
-        let mut items =
-            entries_of(self.engine, past.member.expect("the journal has a base"), &log)?;
-        items.retain(|(at, _)| *at <= interval.1);
-        Ok(items)
+        visit: &mut dyn FnMut(Items) -> Result<(), MigrateError>,
+    ) -> Result<(), MigrateError> {
+        let disk = WriteIgnoringDisk::new(self.disk);
+        past.read(&disk, &self.dirs.logs(), interval, &mut |log, end| {
+            let member = past.member.expect("the journal has a base");
+            let mut items = entries_of(self.engine, member, &log)?;
+            items.retain(|(at, _)| *at <= end);
+            visit(items)
+        })
     }
 
     fn write_path(&self) -> &'static dyn WritePath {
         write_path::for_order(self.engine.capabilities().order)
     }
 
-    fn replay_entries(
+    /// The state after the entries up to `zxid`, which continue the tree.
+    fn replay_up_to(
         &self,
+        past: &PastLog,
         mut tree: Tree,
-        items: Vec<(Zxid, ItemBytes)>,
+        zxid: Zxid,
     ) -> Result<Tree, MigrateError> {
-        // This configuration matters only for Totem data from releases that did not record their
-        // settings.
-        let keeper = keeper::Config {
+        let keeper = self.keeper_config();
+        self.read_items(past, (tree.last_zxid(), zxid), &mut |items| {
+            self.write_path().replay_part(&keeper, &mut tree, items).map_err(|at| self.bad_slot(at))
+        })?;
+        self.replay_entries(tree, Vec::new())
+    }
+
+    fn replay_entries(&self, mut tree: Tree, items: Items) -> Result<Tree, MigrateError> {
+        let replayed = self.write_path().replay(&self.keeper_config(), &mut tree, items);
+        replayed.map_err(|at| self.bad_slot(at))?;
+        Ok(tree)
+    }
+
+    /// This configuration matters only for Totem data from releases that did not record their
+    /// settings.
+    fn keeper_config(&self) -> Arc<keeper::Config> {
+        Arc::new(keeper::Config {
             owners: self.tree.owners,
             alone: false,
             reconfig_enabled: true,
             ..keeper::Config::standalone()
-        };
-        self.write_path()
-            .replay(&Arc::new(keeper), &mut tree, items)
-            .map_err(|at| MigrateError::Slot { dir: self.dirs.logs(), at })?;
-        Ok(tree)
+        })
+    }
+
+    fn bad_slot(&self, at: Zxid) -> MigrateError {
+        MigrateError::Slot { dir: self.dirs.logs(), at }
     }
 }
 

@@ -59,26 +59,38 @@ impl PastLog {
         self.bases.iter().enumerate().filter_map(range).collect()
     }
 
-    /// The log that continues the snapshot at `from`, at least up to `to`. Both are in one range.
+    /// Passes on the log that continues the snapshot at `from`, up to `to`. Both are in one range.
+    /// Interim snapshots between them may be gone, so that log can be far larger than the memory.
+    /// It therefore comes in parts from one base to the next, each with the zxid at which it ends.
     pub(super) fn read<D: Disk>(
         &self,
         disk: &D,
         dir: &Path,
         (from, to): (Zxid, Zxid),
-    ) -> Result<RecoveredJournal, MigrateError> {
+        visit: &mut dyn FnMut(RecoveredJournal, Zxid) -> Result<(), MigrateError>,
+    ) -> Result<(), MigrateError> {
         let incomplete = || MigrateError::Incomplete(dir.to_owned());
         let base =
             self.bases.iter().flatten().rfind(|base| base.at <= from).ok_or_else(incomplete)?;
-        let (mut slots, mut is_done) = (BTreeMap::new(), false);
+        let mut part = LogPart { base: base.clone(), applied: from, slots: BTreeMap::new() };
+        let mut pass_on = |part: &LogPart, end: Zxid| {
+            visit(part.to_journal(&self.registers).ok_or_else(incomplete)?, end)
+        };
+        let (mut result, mut is_done) = (Ok(()), false);
         read_with_archive(disk, dir, &mut |PositionedRecord { record, .. }| match record {
-            _ if is_done => {}
-            Record::Entry { at, bytes } if at.0.cast_unsigned() > base.index => {
-                slots.insert(at, LogSlot::decode(at.0.cast_unsigned(), bytes));
+            _ if is_done || result.is_err() => {}
+            Record::Entry { at, bytes } if at.0.cast_unsigned() > part.base.index => {
+                let index = at.0.cast_unsigned();
+                part.slots.insert(index, LogSlot::decode(index, bytes));
             }
-            Record::Truncate { to } => drop(slots.split_off(&to.next())),
+            Record::Truncate { to } => drop(part.slots.split_off(&to.next().0.cast_unsigned())),
             Record::Checkpoint { at, state } => {
-                let base = LogBase::decode(at.0.cast_unsigned(), state);
-                is_done = base.is_some_and(|base| base.at > to);
+                let Some(base) = LogBase::decode(at.0.cast_unsigned(), state) else { return };
+                is_done = base.at > to;
+                if !is_done && base.at > part.applied {
+                    result = pass_on(&part, base.at);
+                    part.advance_to(base);
+                }
             }
             Record::Entry { .. }
             | Record::Register { .. }
@@ -86,16 +98,38 @@ impl PastLog {
             | Record::Mark { .. }
             | Record::Successor { .. } => {}
         })?;
-        // A running server may have purged the first entries since the scan.
-        let in_order = (base.index + 1..).zip(slots.into_values());
+        result?;
+        pass_on(&part, to)
+    }
+}
+
+/// The slots after one base.
+struct LogPart {
+    base: LogBase,
+    /// The snapshot or the earlier parts have the entries up to this zxid.
+    applied: Zxid,
+    /// By index; `None` if a slot is malformed.
+    slots: BTreeMap<u64, Option<LogSlot>>,
+}
+
+impl LogPart {
+    /// `None` if a slot is missing. A running server may have purged it since the scan.
+    fn to_journal(&self, registers: &BTreeMap<String, i64>) -> Option<RecoveredJournal> {
+        let in_order = (self.base.index + 1..).zip(self.slots.values().cloned());
         let slots = in_order.map(|(index, slot)| slot.filter(|slot| slot.index == index));
-        Ok(RecoveredJournal {
-            registers: self.registers.clone(),
-            base: Some(base.clone()),
-            slots: slots.collect::<Option<_>>().ok_or_else(incomplete)?,
-            applied: from,
+        Some(RecoveredJournal {
+            registers: registers.clone(),
+            base: Some(self.base.clone()),
+            slots: slots.collect::<Option<_>>()?,
+            applied: self.applied,
             is_lost: false,
         })
+    }
+
+    fn advance_to(&mut self, base: LogBase) {
+        self.slots = self.slots.split_off(&(base.index + 1));
+        self.applied = base.at;
+        self.base = base;
     }
 }
 

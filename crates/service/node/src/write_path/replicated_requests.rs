@@ -114,6 +114,16 @@ impl WritePath for ReplicatedRequests {
         tree.walk_exactly(); // as on a running member
         keeper::replay(keeper, tree, items)
     }
+
+    fn replay_part(
+        &self,
+        keeper: &Arc<keeper::Config>,
+        tree: &mut Tree,
+        items: Vec<(Zxid, ItemBytes)>,
+    ) -> Result<(), Zxid> {
+        tree.walk_exactly();
+        keeper::replay_part(keeper, tree, items)
+    }
 }
 
 /// The members of the engine's view, with the settings in their files.
