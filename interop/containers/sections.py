@@ -10,13 +10,14 @@ sys.path.extend(
 )
 import capacity
 import catch_up
+import disk_use
 from container import ZOOKEEPER
 from ensemble import ENGINES
 from harness import Tally
 from rounds import insert
 from systems import ROOT
 
-SECTIONS = {"capacity": capacity.compare, "catch-up": catch_up.compare}
+SECTIONS = {"capacity": capacity.compare, "catch-up": catch_up.compare, "disk": disk_use.compare}
 
 
 def main() -> None:

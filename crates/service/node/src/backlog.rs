@@ -21,7 +21,11 @@ use std::time::Duration;
 #[derive(Debug)]
 pub(crate) struct LogSinceSnapshot {
     /// The limit in bytes.
-    pub(crate) bytes_max: u64,
+    bytes_max: u64,
+    /// The most that the disk allows between two snapshots.
+    interval_max: u64,
+    /// A snapshot is due after this many bytes: half of `bytes_max`, and at most `interval_max`.
+    interval: u64,
     /// The position at the end of the log.
     end: u64,
     /// The position at which the last complete snapshot began.
@@ -53,11 +57,23 @@ impl LogSinceSnapshot {
     pub(crate) fn new() -> LogSinceSnapshot {
         LogSinceSnapshot {
             bytes_max: u64::MAX,
+            interval_max: u64::MAX,
+            interval: u64::MAX,
             end: 0,
             covered: 0,
             snapshot: SnapshotAttemptState::None,
             slots: None,
         }
+    }
+
+    pub(crate) fn set_bytes_max(&mut self, bytes_max: u64) {
+        self.bytes_max = bytes_max;
+        self.interval = self.interval_max.min(bytes_max / 2);
+    }
+
+    pub(crate) fn set_interval_max(&mut self, interval_max: u64) {
+        self.interval_max = interval_max;
+        self.set_bytes_max(self.bytes_max);
     }
 
     /// Counts a transaction or request of this size.
@@ -105,9 +121,9 @@ impl LogSinceSnapshot {
     #[inline]
     pub(crate) fn needs_snapshot(&self) -> bool {
         let uncovered = self.end - self.covered;
-        uncovered >= self.bytes_max / 8
+        uncovered >= self.interval / 4
             && matches!(self.snapshot, SnapshotAttemptState::None)
-            && (uncovered >= self.bytes_max / 2 || self.startup_slot_bytes() >= self.bytes_max)
+            && (uncovered >= self.interval || self.startup_slot_bytes() >= self.bytes_max)
     }
 
     /// Whether writes wait for a snapshot that has failed, and it is time for another attempt.
@@ -162,7 +178,9 @@ mod tests {
     use base::Time;
 
     fn limited() -> LogSinceSnapshot {
-        LogSinceSnapshot { bytes_max: 10_000, ..LogSinceSnapshot::new() }
+        let mut backlog = LogSinceSnapshot::new();
+        backlog.set_bytes_max(10_000);
+        backlog
     }
 
     /// Logs slots of 1,000 bytes.
@@ -191,6 +209,17 @@ mod tests {
         assert!(!backlog.is_overfull(), "a start does not load this log");
         backlog.snapshot_failed(Time::ZERO);
         assert_eq!(state(&backlog), (false, false), "no loop of attempts, and no endless wait");
+    }
+
+    #[test]
+    fn a_small_disk_shortens_the_interval_and_delays_no_write() {
+        let mut backlog = limited();
+        backlog.set_interval_max(2000);
+        log(&mut backlog, 1..=2);
+        assert!(backlog.needs_snapshot());
+        backlog.snapshot_began();
+        log(&mut backlog, 3..=9);
+        assert!(!backlog.is_full());
     }
 
     #[test]

@@ -3,8 +3,11 @@
 //! snapshots at the same time. A snapshot is skipped if another is in progress. It is also skipped
 //! if the previous one ended too recently, so that the server spends at most a fifth of its time
 //! writing snapshots.
+//!
+//! The snapshots that [`crate::backlog`] adds are interim ones, and do not restart these counts.
 
-use base::{Rng, Time};
+use base::{Rng, Time, Zxid};
+use storage::{SnapshotKind, SnapshotPlan};
 
 /// How much is logged between two snapshots. Larger limits mean fewer snapshot writes, more log on
 /// disk, and a longer replay at the next start. The effective limit is drawn at random each time,
@@ -96,6 +99,39 @@ impl SnapshotRateLimiter {
         if let Some(began) = self.began.take() {
             self.not_before = now + SNAPSHOT_PAUSE_FACTOR * now.since(began);
         }
+    }
+}
+
+/// Decides the kind of each snapshot.
+#[derive(Debug)]
+pub(crate) struct SnapshotPlanner {
+    /// Whether the next snapshot is a regular one. This outlasts a skipped snapshot: under a heavy
+    /// load interim snapshots leave no turn for others, and a purge would never remove any log.
+    pub(crate) is_regular_due: bool,
+    /// The plan for the snapshot in progress.
+    pub(crate) plan: SnapshotPlan,
+}
+
+impl SnapshotPlanner {
+    pub(crate) fn new(is_regular_due: bool) -> SnapshotPlanner {
+        SnapshotPlanner { is_regular_due, plan: SnapshotPlan::default() }
+    }
+
+    /// The kind of a snapshot that the member begins by itself.
+    pub(crate) fn take_due_kind(&mut self) -> SnapshotKind {
+        if std::mem::take(&mut self.is_regular_due) {
+            SnapshotKind::Regular
+        } else {
+            SnapshotKind::Interim
+        }
+    }
+
+    pub(crate) fn snapshot_taken(&mut self, zxid: Zxid) {
+        self.plan.fallback = Some(zxid);
+    }
+
+    pub(crate) fn snapshot_failed(&mut self) {
+        self.is_regular_due |= self.plan.kind == SnapshotKind::Regular;
     }
 }
 

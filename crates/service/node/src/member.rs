@@ -21,7 +21,7 @@ mod transfer;
 mod truncation_backup;
 
 use crate::backlog::LogSinceSnapshot;
-use crate::checkpoint::{CheckpointConfig, SnapshotRateLimiter, SnapshotTrigger};
+use crate::checkpoint::{CheckpointConfig, SnapshotPlanner, SnapshotRateLimiter, SnapshotTrigger};
 use crate::contract::{Input, Output};
 use crate::engines::{EngineConfig, EngineStartParams, MemberEngine};
 use crate::recovery::RecoverError;
@@ -90,6 +90,7 @@ pub struct Member<S> {
     durable: Lsn,
     run_ahead: Option<run_ahead::DiskLagTracker>,
     snapshots: SnapshotRateLimiter,
+    planner: SnapshotPlanner,
     /// Whether to take a snapshot as soon as `is_tree_committed` is true.
     snapshot_wanted: bool,
     /// Whether everything in the tree is known to be committed. This is false after a start until
@@ -185,6 +186,7 @@ impl<S: SharedTreeAccess> Member<S> {
             durable: Lsn::ZERO,
             run_ahead: None,
             snapshots: SnapshotRateLimiter::default(),
+            planner: SnapshotPlanner::new(replayed),
             snapshot_wanted: replayed,
             is_tree_committed: false,
             transfer: IncomingTransferState::new(config.tree, config.field_size_max),

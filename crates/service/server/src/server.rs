@@ -363,6 +363,7 @@ where
         rng.fork(),
         &mut outputs,
     )?;
+    member.set_snapshot_interval_max(settings.snapshot_interval_max(disk));
     let monitor = MemoryPressureMonitor::new(&settings, worker_runtimes.len());
     engine::pass_file_settings(&mut member, &settings, clock.now(), &mut outputs);
     let (inbox, signal) = (Arc::new(MemberInbox::default()), FatalErrorSignal::default());

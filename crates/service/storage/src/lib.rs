@@ -20,6 +20,7 @@ mod divergence_marker;
 mod dropped_backup;
 mod epoch;
 mod error;
+mod interim;
 pub mod journal;
 mod log;
 #[cfg(unix)]
@@ -46,6 +47,7 @@ pub use epoch::{
     write_bytes, write_number, write_text,
 };
 pub use error::{CorruptionKind, Error};
+pub use interim::{InterimReplacement, SnapshotKind, SnapshotPlan};
 pub use log::{
     FINDINGS_MAX, LogAnomaly, LogEntry, LogOptions, LogReader, LogRecord, LogWriterState,
     PreallocationJob, PreallocationResult, ReadOptions, SyncJob, SyncJobResult, TxnLog,
@@ -57,7 +59,7 @@ pub use markers::{INITIALIZE, has_database_marker, is_database_lost, mark_databa
 pub use names::{
     Compression, DataDirs, LogFile, SnapshotFile, is_unfinished, list_logs, list_snapshots,
 };
-pub use purge::{RETAIN_MIN, purge};
+pub use purge::{RETAIN_MIN, purge, purge_by_regular_snapshots};
 pub use recovery::{
     DataDirState, Recovery, RecoveryOptions, RestoreError, RestoreReport, RestoreStart,
     RestoreTarget,

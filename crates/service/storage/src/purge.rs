@@ -1,8 +1,10 @@
 //! Removes files that recovery no longer needs: old snapshots, and the logs before the oldest
 //! retained snapshot.
 
+use crate::directories::remove_if_present;
 use crate::error::IoPathContext;
-use crate::names::{DataDirs, list_logs, list_snapshots};
+use crate::interim::interim_among;
+use crate::names::{DataDirs, SnapshotFile, list_logs, list_snapshots};
 use crate::snapshot::newest_valid;
 use crate::{Disk, Error};
 use std::path::PathBuf;
@@ -18,8 +20,41 @@ pub const RETAIN_MIN: usize = 3;
 /// # Errors
 /// [`Error::Io`]. Files removed before the error stay removed, which is safe.
 pub fn purge<D: Disk>(disk: &D, dirs: &DataDirs, retain: usize) -> Result<Vec<PathBuf>, Error> {
+    let kept = newest_valid(disk, &dirs.snapshots(), retain.max(RETAIN_MIN))?;
+    purge_before(disk, dirs, &kept)
+}
+
+/// Like [`purge`], but [interim](crate::SnapshotKind::Interim) snapshots do not count toward
+/// `retain`. The logs then reach as far back as ZooKeeper's would.
+///
+/// # Errors
+/// As for [`purge`].
+pub fn purge_by_regular_snapshots<D: Disk>(
+    disk: &D,
+    dirs: &DataDirs,
+    retain: usize,
+) -> Result<Vec<PathBuf>, Error> {
+    let dir = dirs.snapshots();
+    let valid = newest_valid(disk, &dir, usize::MAX)?;
+    let interim = interim_among(disk, &dir, &valid)?;
+    let (mut kept, mut regular) = (Vec::new(), 0);
+    for snapshot in valid {
+        if regular == retain.max(RETAIN_MIN) {
+            break;
+        }
+        regular += usize::from(!interim.contains(&snapshot));
+        kept.push(snapshot);
+    }
+    purge_before(disk, dirs, &kept)
+}
+
+/// Removes what the snapshots in `kept`, newest first, do not need.
+fn purge_before<D: Disk>(
+    disk: &D,
+    dirs: &DataDirs,
+    kept: &[SnapshotFile],
+) -> Result<Vec<PathBuf>, Error> {
     let (snapshots, logs) = (dirs.snapshots(), dirs.logs());
-    let kept = newest_valid(disk, &snapshots, retain.max(RETAIN_MIN))?;
     let Some(oldest) = kept.last().map(|snapshot| snapshot.zxid) else { return Ok(Vec::new()) };
 
     let mut doomed: Vec<PathBuf> = list_snapshots(disk, &snapshots)?
@@ -35,7 +70,7 @@ pub fn purge<D: Disk>(disk: &D, dirs: &DataDirs, retain: usize) -> Result<Vec<Pa
 
     doomed.extend(crate::journal::archived_up_to(disk, &logs, oldest)?);
     for path in &doomed {
-        disk.remove(path).at(path)?;
+        remove_if_present(disk, path)?;
     }
     for dir in [&snapshots, &logs] {
         disk.sync_dir(dir).at(dir)?;

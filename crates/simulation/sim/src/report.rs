@@ -27,6 +27,7 @@ pub struct Coverage {
     pub snapshots_installed: u64,
     pub snapshot_steps_with_writes: u64,
     pub purged: u64,
+    pub interim_removed: u64,
     pub disk_failures: u64,
     pub sessions: u64,
     pub renewals: u64,
@@ -142,7 +143,7 @@ impl sim_kit::CoverageCounters for Coverage {
             datagrams ended linearizable_reads read_only_sessions void_reads upgrades
             discarded_trees slow_transfer_steps
             settings_changed withdrawals abandoned replaced_disks begun_in_memory
-            snapshots_installed ranked_survivors);
+            snapshots_installed ranked_survivors interim_removed);
     }
 }
 
@@ -176,7 +177,8 @@ impl fmt::Display for Coverage {
             f,
             "snapshots {snapshots} (failed {snapshots_failed}, skipped {skipped_snapshots}, steps \
              beside writes {snapshot_steps_with_writes}, from other members \
-             {snapshots_installed}), files purged {purged}"
+             {snapshots_installed}), files purged {purged}, interim snapshots removed {}",
+            self.interim_removed
         )?;
         let Coverage { sessions, renewals, refusals, reconnects, upgrades, abandoned, .. } = self;
         let Coverage { linearizable_reads, read_only_sessions, void_reads, .. } = self;

@@ -5,7 +5,9 @@ use crate::events::{MemberAction, StepResult, World};
 use crate::faulty_disk::FaultyDisk;
 use base::{Lsn, Zxid};
 use node::{Input, SnapshotTask, SnapshotTrailerValues};
+use sim_kit::checker::Violation;
 use std::time::Duration;
+use storage::{InterimReplacement, SnapshotKind};
 use tree::SnapshotTraversal;
 
 /// A snapshot in progress.
@@ -69,6 +71,11 @@ impl World {
             SnapshotProgress::Begun(traversal) if forgets => (traversal.start, Ok(None)),
             SnapshotProgress::Begun(traversal) => {
                 let zxid = traversal.start;
+                // Only these runs limit the log, and so have interim snapshots.
+                if self.options.greedy.is_some() {
+                    let plan = state.member.snapshot_plan();
+                    state.replacement = InterimReplacement::begin(&disk, &dir, plan).ok();
+                }
                 let task = SnapshotTask::start(disk, &dir, traversal, options);
                 (zxid, task.map(|task| Some(SnapshotProgress::Walking(task))))
             }
@@ -104,12 +111,41 @@ impl World {
         };
         self.check_snapshot_is_logged(member, finished.filter(|_| step.is_ok()))?;
         self.hash_and_trace("snapshot", zxid.0 as u64, u64::from(step.is_ok()), &[]);
+        if matches!(step, Ok(None)) {
+            self.replace_interim_snapshots(member, zxid)?;
+        }
         if self.machines[member].disk.is_off() {
             self.crash_member(member, true);
             return Ok(());
         }
         self.handle_snapshot_step(member, zxid, step)?;
         self.schedule_follow_up_events(member);
+        Ok(())
+    }
+
+    /// Lets a new snapshot replace interim ones, and checks that no other snapshot goes, nor a
+    /// fallback, nor the start of the history.
+    fn replace_interim_snapshots(&mut self, member: usize, zxid: Zxid) -> StepResult {
+        let machine = &mut self.machines[member];
+        let Some(state) = &mut machine.host else { return Ok(()) };
+        let Some(replacement) = state.replacement.take() else { return Ok(()) };
+        let dir = machine.dirs.snapshots();
+        let list = || storage::list_snapshots(machine.disk.inner(), &dir).unwrap_or_default();
+        let before = list();
+        // After an error the server continues too, with a file too many.
+        let is_finished = replacement.finish(&machine.disk, zxid).is_ok();
+        if is_finished && state.member.snapshot_plan().kind != SnapshotKind::Interim {
+            state.permanent_snapshots.insert(zxid);
+        }
+        let after = list();
+        for (newer, removed) in before.iter().enumerate().filter(|(_, it)| !after.contains(it)) {
+            let is_oldest = newer + 1 == before.len();
+            if newer < 2 || is_oldest || state.permanent_snapshots.contains(&removed.zxid) {
+                let what = format!("{} has removed {}", machine.node.0, removed.path.display());
+                return Err(Violation::new("snapshot.replaced", what));
+            }
+            self.coverage.interim_removed += 1;
+        }
         Ok(())
     }
 

@@ -17,7 +17,13 @@ impl<S: SharedTreeAccess> Member<S> {
     /// The member takes a snapshot at half the limit. The host must enforce the limit itself:
     /// see [`Member::is_log_full`]. By default there is no limit.
     pub fn set_log_backlog_max(&mut self, bytes_max: u64) {
-        self.backlog.bytes_max = bytes_max;
+        self.backlog.set_bytes_max(bytes_max);
+    }
+
+    /// Has the member take an interim snapshot after at most this many bytes of log, so that the
+    /// host can remove older log from a small disk. By default there is no such limit.
+    pub fn set_snapshot_interval_max(&mut self, bytes_max: u64) {
+        self.backlog.set_interval_max(bytes_max);
     }
 
     /// Limits the bytes that the member buffers from its leader while it writes a received tree to

@@ -261,9 +261,13 @@ impl<S: SharedTreeAccess> Member<S> {
             self.engine.each_item(slot, &mut count);
             self.backlog.slot_logged(slot.index);
         }
+        if is_due {
+            self.planner.is_regular_due = true;
+            return true;
+        }
         // A member without a role has to postpone its snapshot, and must not start a new log file
         // for every entry until then.
-        is_due || (self.backlog.needs_snapshot() && !self.snapshot_wanted)
+        self.backlog.needs_snapshot() && !self.snapshot_wanted
     }
 
     /// Asks the host to persist a configuration from a log entry, for operators and for the next
@@ -322,6 +326,7 @@ impl<S: SharedTreeAccess> Member<S> {
             self.snapshots.try_begin(now)
         };
         if began {
+            self.planner.plan.kind = self.planner.take_due_kind();
             self.backlog.snapshot_began();
         }
         let skipped = Output::Event(Event::SnapshotSkipped);

@@ -17,6 +17,7 @@ use crate::transfer::{SnapshotProgress, SnapshotReceiver};
 use base::{Time, WallTime, Zxid};
 use broadcast::{ItemBytes, LinkId};
 use bytes::Bytes;
+use storage::{SnapshotKind, SnapshotPlan};
 use trace::Event;
 use tree::Tree;
 
@@ -285,6 +286,7 @@ impl<S: SharedTreeAccess> Member<S> {
             && self.snapshots.begin_at_once(now)
         {
             pending_install.has_snapshot_begun = true;
+            self.planner.plan.kind = SnapshotKind::Received;
             self.backlog.snapshot_began();
             out.push(Output::BeginInstall { at: self.shared.read(Tree::last_zxid) });
             out.push(Output::TakeSnapshot);
@@ -304,6 +306,7 @@ impl<S: SharedTreeAccess> Member<S> {
     /// Handles a completed snapshot, either an ordinary one or that of a received tree.
     pub(super) fn snapshot_taken(&mut self, now: Time, zxid: Zxid, out: &mut Vec<Output>) {
         self.snapshots.end(now);
+        self.planner.snapshot_taken(zxid);
         self.backlog.snapshot_taken();
         self.events.push(Event::SnapshotTaken { zxid });
         let Some(PendingSnapshotInstall { link, at, buffered_chunks, .. }) =
@@ -339,6 +342,7 @@ impl<S: SharedTreeAccess> Member<S> {
         out: &mut Vec<Output>,
     ) {
         self.snapshots.end(now);
+        self.planner.snapshot_failed();
         self.backlog.snapshot_failed(now);
         self.events.push(Event::SnapshotFailed { zxid, reason: reason.clone() });
         match self.transfer.installing.take_if(|install| install.has_snapshot_begun) {
@@ -389,11 +393,19 @@ impl<S: SharedTreeAccess> Member<S> {
         if !self.is_tree_committed {
             SnapshotStartResult::Unsettled
         } else if self.snapshots.begin_at_once(now) {
+            self.planner.plan.kind = SnapshotKind::Regular;
             self.backlog.snapshot_began();
             SnapshotStartResult::Yes
         } else {
             SnapshotStartResult::Busy
         }
+    }
+
+    /// Describes the snapshot in progress, for [`storage::InterimReplacement`]. A host that limits
+    /// the log should use that, and finish it before it reports the snapshot.
+    #[must_use]
+    pub fn snapshot_plan(&self) -> SnapshotPlan {
+        self.planner.plan
     }
 
     /// Switches to another tree. The host must already have replaced everything on disk with that

@@ -2,6 +2,7 @@
 //! is short of space. The thread of [`crate::jobs::disk_space`] runs it.
 
 use crate::settings::Settings;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use storage::{DataDirs, Disk};
 
@@ -30,31 +31,31 @@ impl SnapshotPurger {
     /// Purges at the first call, and then once per interval.
     pub(crate) fn purge_on_schedule<D: Disk>(&mut self, disk: &D) {
         if restart_interval_if_due(&mut self.last_scheduled, self.interval)
-            && let Some(removed) = self.purge(disk)
+            && let Some(removed) =
+                report(storage::purge_by_regular_snapshots(disk, &self.dirs, self.retain))
         {
             tracing::info!(removed, retain = self.retain, "Purge task completed.");
         }
     }
 
-    /// Purges because space is short, unless it has just done so.
+    /// Purges because space is short, unless it has just done so. Interim snapshots count too, as a
+    /// full disk is worse than a short history.
     pub(crate) fn purge_early<D: Disk>(&mut self, disk: &D) {
         if restart_interval_if_due(&mut self.last_early, EARLY_INTERVAL) {
-            self.purge(disk);
+            report(storage::purge(disk, &self.dirs, self.retain));
         }
     }
+}
 
-    /// Returns the number of removed files; `None` after an error.
-    fn purge<D: Disk>(&self, disk: &D) -> Option<usize> {
-        let removed = storage::purge(disk, &self.dirs, self.retain)
-            .inspect_err(
-                |error| tracing::error!(%error, "purging failed; it will be retried later"),
-            )
-            .ok()?;
-        for path in &removed {
-            tracing::info!(path = %path.display(), "Removing file: {}", path.display());
-        }
-        Some(removed.len())
+/// Logs the result of a purge. Returns the number of removed files; `None` after an error.
+fn report(purged: Result<Vec<PathBuf>, storage::Error>) -> Option<usize> {
+    let removed = purged
+        .inspect_err(|error| tracing::error!(%error, "purging failed; it will be retried later"))
+        .ok()?;
+    for path in &removed {
+        tracing::info!(path = %path.display(), "Removing file: {}", path.display());
     }
+    Some(removed.len())
 }
 
 /// Whether `interval` has passed since `last`. If so, the next interval begins.

@@ -19,7 +19,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Condvar, Mutex};
 use std::thread;
 use std::time::{Duration, Instant};
-use storage::{DataDirs, Disk};
+use storage::{DataDirs, Disk, InterimReplacement};
 
 /// Takes one snapshot of the shared tree. Returns its zxid or, on failure, its zxid and the reason.
 type TakeSnapshotFn =
@@ -61,7 +61,7 @@ impl SnapshotRunner {
         }
         let (dir, options) = (settings.dirs().snapshots(), settings.snapshot_options());
         let take = Arc::new(move |state: &Arc<SharedServerState>| {
-            take_snapshot(&state.shared, &disk, &dir, options, Some(state))
+            take_and_replace(state, &disk, &dir, options)
         });
         SnapshotRunner { take: Some(take), ..runner }
     }
@@ -171,6 +171,29 @@ impl SnapshotRunner {
             ),
         }
     }
+}
+
+/// Takes the snapshot that the member expects, and removes the interim ones that it replaces. The
+/// member begins no install until it has the result, so no install can interfere with that.
+fn take_and_replace<D: Disk>(
+    state: &Arc<SharedServerState>,
+    disk: &D,
+    dir: &std::path::Path,
+    options: SnapshotOptions,
+) -> Result<Zxid, (Zxid, storage::Error)> {
+    let plan = state.with_driver(|driver| driver.member.snapshot_plan());
+    let replacement = InterimReplacement::begin(disk, dir, plan);
+    let zxid = take_snapshot(&state.shared, disk, dir, options, Some(state))?;
+    match replacement.and_then(|replacement| replacement.finish(disk, zxid)) {
+        Ok(removed) => {
+            for path in removed {
+                tracing::info!(path = %path.display(), "removed an interim snapshot");
+            }
+        }
+        // The snapshot itself is valid, and writes may be waiting for it.
+        Err(error) => tracing::warn!(%error, "cannot replace interim snapshots"),
+    }
+    Ok(zxid)
 }
 
 /// Waits until the log has everything that the tree has. Returns false if the log has failed.

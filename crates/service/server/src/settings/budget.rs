@@ -51,8 +51,8 @@ impl Settings {
         SendQueueLimits { memory_bytes, directory: self.config.storage.data_dir.clone() }
     }
 
-    /// The member's configuration. If the server removes old logs itself, it takes snapshots so
-    /// often that the logs which it must keep fill at most half of their disk.
+    /// The member's configuration. A server that purges takes regular snapshots often enough for
+    /// its disk.
     ///
     /// # Errors
     /// If the engine cannot run with these members.
@@ -60,14 +60,28 @@ impl Settings {
         &self,
         disk: &impl Disk,
     ) -> Result<node::Config, EngineConfigError> {
-        let (mut config, storage) = (self.member_config()?, &self.config.storage);
-        if self.has_journal() || storage.purge_interval.is_some() {
-            let logs_kept = u64::from(storage.purge_keep_snapshots) + 1;
-            let bytes = (disk.capacity(&self.dirs().logs()) / 2 / logs_kept).max(LOG_BYTES_MIN);
+        let mut config = self.member_config()?;
+        if self.config.storage.purge_interval.is_some() {
             let configured = config.checkpoint.log_bytes.unwrap_or(u64::MAX);
-            config.checkpoint.log_bytes = Some(configured.min(bytes));
+            config.checkpoint.log_bytes = Some(configured.min(self.log_bytes_for_disk(disk)));
         }
         Ok(config)
+    }
+
+    /// The most log between two interim snapshots. Without purging, a member with a journal still
+    /// removes archived segments when space is short, and only a snapshot archives them.
+    pub(crate) fn snapshot_interval_max(&self, disk: &impl Disk) -> u64 {
+        if self.has_journal() && self.config.storage.purge_interval.is_none() {
+            self.log_bytes_for_disk(disk)
+        } else {
+            u64::MAX
+        }
+    }
+
+    /// With a snapshot after this much log, the logs that must stay fill at most half of their disk.
+    fn log_bytes_for_disk(&self, disk: &impl Disk) -> u64 {
+        let logs_kept = u64::from(self.config.storage.purge_keep_snapshots) + 1;
+        (disk.capacity(&self.dirs().logs()) / 2 / logs_kept).max(LOG_BYTES_MIN)
     }
 
     fn has_journal(&self) -> bool {

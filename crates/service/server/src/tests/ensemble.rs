@@ -1,6 +1,7 @@
 //! Runs whole ensembles in one process. The tests check what each member reports, which clients it
 //! serves, and how it treats non-members on the peer ports.
 
+mod disk_use;
 mod ring;
 mod sizes;
 

@@ -1,6 +1,6 @@
 //! Compares the estimated memory of watches with what the allocator has handed out.
 
-use allocator::heap_size_of;
+use allocator::meter::heap_size_of;
 use base::ConnectionId;
 use keeper::{WatchTable, total_watch_memory};
 use wire::EventType;

@@ -9,7 +9,7 @@ use crate::log::{
 };
 use crate::names::SnapshotFile;
 use crate::reset::NullTarget;
-use crate::snapshot::{SnapshotItem, SnapshotReader, SnapshotTrailer};
+use crate::snapshot::{SnapshotItem, SnapshotReader, SnapshotTrailer, is_removed};
 use crate::{CorruptionKind, Disk, DiskFile, Error};
 use base::{SessionId, Zxid};
 use std::path::PathBuf;
@@ -183,8 +183,15 @@ impl<D: Disk> Recovery<D> {
             target.begin(RestoreStart::Snapshot(snapshot.zxid)).map_err(RestoreError::Target)?;
             let error = match feed_snapshot(&self.disk, snapshot, end, target) {
                 Ok(()) => {
-                    self.sync_snapshot_file(snapshot)?;
+                    if let Err(error) = self.sync_snapshot_file(snapshot)
+                        && !is_removed(&self.disk, snapshot, &error)
+                    {
+                        return Err(error.into());
+                    }
                     return Ok(Some(snapshot.zxid));
+                }
+                Err(SnapshotSkipReason::Bad(error)) if is_removed(&self.disk, snapshot, &error) => {
+                    continue;
                 }
                 // An I/O error does not mean that the snapshot is invalid.
                 Err(SnapshotSkipReason::Bad(error @ Error::Io { .. })) => return Err(error.into()),

@@ -60,11 +60,23 @@ pub fn newest_valid<D: Disk>(
         if valid.len() == count {
             break;
         }
-        if looks_complete(disk, &snapshot)? {
-            valid.push(snapshot);
+        match looks_complete(disk, &snapshot) {
+            Ok(true) => valid.push(snapshot),
+            Ok(false) => {}
+            Err(error) if is_removed(disk, &snapshot, &error) => {}
+            Err(error) => return Err(error),
         }
     }
     Ok(valid)
+}
+
+/// Whether the error only means that a running server has removed the snapshot since it was listed.
+pub(crate) fn is_removed<D: Disk>(disk: &D, snapshot: &SnapshotFile, error: &Error) -> bool {
+    if !matches!(error, Error::Io { source, .. } if source.kind() == io::ErrorKind::NotFound) {
+        return false;
+    }
+    let dir = snapshot.path.parent().unwrap_or(&snapshot.path);
+    list_snapshots(disk, dir).is_ok_and(|all| all.iter().all(|it| it.path != snapshot.path))
 }
 
 fn has_bytes_at<F: DiskFile>(file: &F, offset: u64, expected: &[u8]) -> io::Result<bool> {

@@ -13,6 +13,7 @@ mod tests;
 mod writer;
 mod xerial;
 
+pub(crate) use check::is_removed;
 pub use check::{looks_complete, newest_valid};
 pub use reader::{SnapshotItem, SnapshotReader};
 pub use writer::{SnapshotWriter, WrittenSnapshot};

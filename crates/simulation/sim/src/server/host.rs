@@ -24,6 +24,10 @@ pub(crate) struct LiveServerState {
     pub(crate) link_events: VecDeque<sim_kit::net::MemberLinkEvent>,
     /// The snapshot in progress, and where the log ended at its previous step.
     pub(crate) snapshot: Option<(SnapshotProgress, i64)>,
+    /// Lets the snapshot in progress replace interim ones.
+    pub(crate) replacement: Option<storage::InterimReplacement>,
+    /// The snapshots since the start that were not interim ones.
+    pub(crate) permanent_snapshots: BTreeSet<base::Zxid>,
     /// State transfers in progress to other members.
     pub(crate) transfers: BTreeMap<LinkId, OutgoingStateTransfer>,
     /// When a slow disk began to write the snapshot of a received tree.
@@ -75,6 +79,8 @@ impl LiveServerState {
             inbox: SubmissionQueue::default(),
             link_events: VecDeque::new(),
             snapshot: None,
+            replacement: None,
+            permanent_snapshots: BTreeSet::new(),
             transfers: BTreeMap::new(),
             install_began: None,
             reads: VecDeque::new(),

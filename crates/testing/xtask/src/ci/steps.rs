@@ -271,8 +271,12 @@ fn container_steps() -> impl Iterator<Item = Step> {
         let line = format!("{check} catch-up --systems ZooKeeper,{engine}");
         step(format!("containers-catch-up-{engine}"), line)
     });
-    let charges = step("containers-cgroup-v2", "interop/containers/cgroup-v2 \"$QUORATE_BIN\"");
-    [step("containers-capacity", format!("{check} capacity")), charges].into_iter().chain(catch_up)
+    let others = [
+        step("containers-capacity", format!("{check} capacity")),
+        step("containers-disk", format!("{check} disk")),
+        step("containers-cgroup-v2", "interop/containers/cgroup-v2 \"$QUORATE_BIN\""),
+    ];
+    others.into_iter().chain(catch_up)
 }
 
 /// A simulator and the seeds that it must pass.

@@ -176,6 +176,8 @@ impl Verifier<'_> {
                     self.report_good_snapshot(&snapshot.path, &stats)?;
                     newest = newest.or(Some(snapshot));
                 }
+                // A running server has replaced or purged it meanwhile.
+                Err(_) if self.options.tail == LogWriterState::Live && !snapshot.path.exists() => {}
                 Err(error) => self.report_problem(&format!("{error:#}"))?,
             }
         }
