@@ -86,7 +86,6 @@ fn snap_count_gets_its_snapshots_between_interim_ones() {
     server.stop();
     let dirs = DataDirs::single(server.dir.path());
     let snapshots = list_snapshots(&StdDisk, &dirs.snapshots()).unwrap();
-    // A regular snapshot is due after every 21 to 41 writes.
-    let early = snapshots.iter().filter(|it| (1..=100).contains(&it.zxid.0)).count();
-    assert!(early >= 2, "{snapshots:?}");
+    // A regular snapshot is due within 41 writes, and interim ones delay it by at most 26 more.
+    assert!(snapshots.iter().any(|it| (1..=70).contains(&it.zxid.0)), "{snapshots:?}");
 }
