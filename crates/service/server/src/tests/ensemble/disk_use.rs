@@ -1,10 +1,10 @@
 //! Tests that the limit on the log fills no disk with snapshots, and costs no history.
 
 use super::{Ensemble, PAXOS, RAFT, ZAB};
-use crate::StdDisk;
 use crate::settings::Settings;
-use crate::tests::TestServer;
 use crate::tests::client::Client;
+use crate::tests::{TestServer, config, options};
+use crate::{Server, StdDisk};
 use base::Zxid;
 use node::migration::PointInTimeReader;
 use node::{EngineKind, RecentEntryLimits};
@@ -75,8 +75,9 @@ fn a_server_falls_back_from_a_damaged_snapshot_to_a_recent_one() {
     let mut bytes = std::fs::read(&snapshots[0].path).unwrap();
     bytes[100_000] ^= 1;
     std::fs::write(&snapshots[0].path, bytes).unwrap();
-    server.restart();
-    assert_eq!(Client::open(server.address).get("/a", false), Ok(vec![WRITES; 250_000]));
+    let server = Server::start(config(server.dir.path(), &[BUDGET]), options()).unwrap();
+    assert_eq!(Client::open(server.address()).get("/a", false), Ok(vec![WRITES; 250_000]));
+    server.stop();
 }
 
 #[test]
