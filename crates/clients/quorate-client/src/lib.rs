@@ -71,6 +71,8 @@ pub mod registry;
 mod secure;
 mod socket;
 mod status;
+#[doc(hidden)]
+pub mod subtree;
 mod transaction;
 mod watch;
 

@@ -3,6 +3,7 @@
 use crate::awaited_processes::{self, AwaitedProcesses};
 use crate::setting::AclSetting;
 use crate::{ProtectedSubtree, RETRY_DELAY};
+use quorate_client::subtree::{all_children, page_if_too_large};
 use quorate_client::{Acl, Client, Error, ErrorCode, ZnodeMode, if_there, perms};
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -238,7 +239,7 @@ async fn rewrite_acls(
     old: &[Acl],
 ) -> Result<usize, Error> {
     let (root, mut count) = (&subtree.root, 0);
-    let children = client.children(root).await?;
+    let children = all_children(client, root).await?;
     let own = children.iter().filter(|name| subtree.includes_child(name) && *name != "acl");
     let own = own.filter(|name| !name.starts_with("login-"));
     let mut waiting: Vec<String> = own.map(|name| format!("{root}/{name}")).collect();
@@ -263,7 +264,8 @@ async fn rewrite_acls(
         }
         let lists: Vec<_> = parents.iter().map(|path| client.children(path)).collect();
         for (path, list) in parents.iter().zip(lists) {
-            let names = none_if_denied_or_missing(list.await)?.unwrap_or_default();
+            let list = page_if_too_large(client, path, list.await).await;
+            let names = none_if_denied_or_missing(list)?.unwrap_or_default();
             waiting.extend(names.iter().map(|name| format!("{path}/{name}")));
         }
     }

@@ -19,6 +19,7 @@ use crate::api::sessions::{RowFilter, Session, SessionDetail, SessionSelector, S
 use crate::failure::{Result, failure_at_path, invalid_request};
 use crate::servers::FourLetterResponse;
 use four_letter_words::{WatchListEntry, Word};
+use quorate_client::subtree::all_children;
 use quorate_client::{Acl, Error, perms};
 use std::collections::BTreeSet;
 
@@ -139,7 +140,7 @@ pub(crate) async fn readable_parents(
             let is_admin_only = |it: &Acl| it.perms & (perms::READ | perms::ADMIN) == perms::ADMIN;
             let listed = match call.await {
                 Ok((acl, _)) if acl.iter().any(is_admin_only) => {
-                    client.children(path).await.map(drop)
+                    all_children(&client, path).await.map(drop)
                 }
                 result => result.map(drop),
             };

@@ -11,6 +11,7 @@ pub(crate) use delete::delete_subtree;
 pub(crate) use export::{export, parse_file};
 pub(crate) use import::{copy, import, plan_import};
 pub(crate) use listing::{ChildrenPager, largest_subtrees, list_children_page};
+pub(crate) use quorate_client::subtree::child_path;
 pub(crate) use search::{PausedSearches, search};
 
 use crate::access::Caller;
@@ -148,11 +149,6 @@ fn to_client_acl(path: &str, acl: Vec<Acl>) -> Result<Vec<quorate_client::Acl>> 
         Ok(quorate_client::Acl { perms, id: AuthId::new(&scheme, &id) })
     };
     acl.into_iter().map(stored).collect()
-}
-
-/// The path of a child.
-pub(crate) fn child_path(parent: &str, name: &str) -> String {
-    format!("{}/{name}", parent.trim_end_matches('/'))
 }
 
 /// A zxid or session id, as servers print it.

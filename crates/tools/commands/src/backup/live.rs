@@ -11,6 +11,7 @@ use crate::backup::progress::Progress;
 use crate::backup::subtree::is_in_subtree;
 use crate::connect::error_with_path;
 use anyhow::{Result, bail};
+use quorate_client::subtree::page_if_too_large;
 use quorate_client::{
     Acl, Bytes, Client, Error, EventKind, ReadOp, ReadResult, ResponseFuture, Stat, Watch, if_there,
 };
@@ -259,7 +260,8 @@ async fn read_queued_nodes(
                 nodes.insert(path, FetchedNode { data, acl, stat });
             }
             Some(InFlightRead::Children(path, names)) => {
-                let names = none_if_missing(names.await, &path)?.unwrap_or_default();
+                let names = page_if_too_large(client, &path, names.await).await;
+                let names = none_if_missing(names, &path)?.unwrap_or_default();
                 let parent = if path == "/" { "" } else { &path };
                 queue.extend(names.iter().map(|name| format!("{parent}/{name}")));
             }

@@ -4,6 +4,7 @@
 
 use crate::shell::command_table::{self, COMMANDS};
 use quorate_client::Client;
+use quorate_client::subtree::all_children;
 use rustyline::completion::Completer;
 use rustyline::highlight::Highlighter;
 use rustyline::hint::Hinter;
@@ -31,7 +32,7 @@ impl TabCompleter {
         let client = self.client.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let Some(client) = client else { return Vec::new() };
         let names = self.runtime.block_on(async {
-            tokio::time::timeout(COMPLETION_TIMEOUT, client.children(parent)).await
+            tokio::time::timeout(COMPLETION_TIMEOUT, all_children(&client, parent)).await
         });
         names.ok().and_then(Result::ok).unwrap_or_default()
     }

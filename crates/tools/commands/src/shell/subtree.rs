@@ -1,8 +1,11 @@
 //! Reads whole subtrees, level by level, with many requests in flight.
 
 use crate::shell::failure::{CommandFailure, PathContext};
+use quorate_client::subtree::page_if_too_large;
 use quorate_client::{Bytes, Client, Error, ReadOp, ReadResult};
 use std::collections::BTreeMap;
+
+pub(crate) use quorate_client::subtree::child_path;
 
 /// The maximum number of requests in flight.
 pub(crate) const IN_FLIGHT_MAX: usize = 500;
@@ -35,7 +38,7 @@ pub(crate) async fn list_subtree_to_depth(
         for batch in level.chunks(IN_FLIGHT_MAX) {
             let calls: Vec<_> = batch.iter().map(|path| client.children(path)).collect();
             for (path, call) in batch.iter().zip(calls) {
-                match call.await {
+                match page_if_too_large(client, path, call.await).await {
                     Ok(names) => next.extend(names.iter().map(|name| child_path(path, name))),
                     Err(Error::NoNode) if path != top => {}
                     Err(error) => return Err(error).at_path(path),
@@ -76,11 +79,6 @@ fn parent(path: &str) -> &str {
         Some(0) | None => "/",
         Some(at) => &path[..at],
     }
-}
-
-/// The path of a child.
-pub(crate) fn child_path(parent: &str, name: &str) -> String {
-    if parent == "/" { format!("/{name}") } else { format!("{parent}/{name}") }
 }
 
 /// Determines whether empty data is null. Only a multi-read reveals that, and servers before 3.6 do

@@ -1,11 +1,11 @@
 //! Deletes a subtree in steps. It never deletes more znodes than the user has confirmed.
 
-use super::listing::BATCH_SIZE;
-use super::{ChildrenPager, child_path};
+use super::listing::{BATCH_SIZE, WHOLE_MAX};
 use crate::access::Caller;
-use crate::api::access::FailureKind;
+use crate::api::access::{Failure, FailureKind};
 use crate::api::tree::{DeleteProgress, DeleteSubtree};
 use crate::failure::{Result, failure_at_path, invalid_request};
+use quorate_client::subtree::{PathError, SubtreeDeleter};
 use quorate_client::{Client, Error};
 use std::time::{Duration, Instant};
 
@@ -25,74 +25,54 @@ pub(crate) async fn delete_subtree(
         let why = format!("{path} now has {count} znodes, not {znodes}; confirm again");
         return Err(FailureKind::Conflict.with_message(why));
     }
-    let mut deleter =
-        SubtreeDeleter { client, confirmed: znodes, deleted: 0, began: Instant::now() };
-    match deleter.run(path).await {
-        Ok(is_done) => Ok(DeleteProgress { deleted: deleter.deleted, is_done }),
-        Err(failure) if deleter.deleted == 0 => Err(failure),
+    let mut deleted = 0;
+    match delete_for_a_step(&client, &path, znodes, &mut deleted).await {
+        Ok(is_done) => Ok(DeleteProgress { deleted, is_done }),
+        Err(failure) if deleted == 0 => Err(failure),
         Err(failure) => {
-            let why = format!("{} ({} znodes were deleted)", failure.message, deleter.deleted);
+            let why = format!("{} ({deleted} znodes were deleted)", failure.message);
             Err(failure.kind.with_message(why))
         }
     }
 }
 
-struct SubtreeDeleter {
-    client: Client,
+/// Returns whether nothing remains.
+async fn delete_for_a_step(
+    client: &Client,
+    top: &str,
     confirmed: u64,
-    deleted: u64,
-    began: Instant,
-}
-
-impl SubtreeDeleter {
-    /// Returns whether nothing remains.
-    async fn run(&mut self, top: String) -> Result<bool> {
-        // A stack of znodes that could not be deleted yet because they had children. The last one
-        // is the deepest.
-        let mut parents = self.delete_leaves(&[top]).await?;
-        while let Some(parent) = parents.last().cloned() {
-            let children = self.client.exists(&parent).await.map_err(failure_at_path(&parent))?;
-            let children = children.map_or(0, |stat| stat.num_children);
-            let names = match ChildrenPager::new(&parent, children).next_batch(&self.client).await {
-                Err(failure) if failure.kind == FailureKind::NotFound => Vec::new(),
-                names => names?,
-            };
-            let mut paths: Vec<String> =
-                names.iter().map(|name| child_path(&parent, name)).collect();
-            if paths.is_empty() {
-                paths.extend(parents.pop());
-            }
-            for paths in paths.chunks(BATCH_SIZE) {
-                if self.deleted > 0 && self.began.elapsed() > STEP_TIME {
-                    return Ok(false);
-                }
-                parents.extend(self.delete_leaves(paths).await?);
-            }
+    deleted: &mut u64,
+) -> Result<bool> {
+    let began = Instant::now();
+    let mut deleter = SubtreeDeleter::new(client, top, Some(WHOLE_MAX)).await.map_err(failure)?;
+    loop {
+        let batch = deleter.next_batch(BATCH_SIZE).await.map_err(failure)?;
+        if batch.is_empty() {
+            return Ok(true);
         }
-        Ok(true)
-    }
-
-    /// Deletes each znode in `paths` that has no children, and returns the znodes that do have
-    /// children.
-    async fn delete_leaves(&mut self, paths: &[String]) -> Result<Vec<String>> {
-        if self.deleted + paths.len() as u64 > self.confirmed {
-            return Err(
-                FailureKind::Conflict.with_message("a client is creating znodes in the subtree")
-            );
+        if *deleted > 0 && began.elapsed() > STEP_TIME {
+            return Ok(false);
         }
-        let calls: Vec<_> = paths.iter().map(|path| self.client.delete(path, None)).collect();
-        let (mut parents, mut failure) = (Vec::new(), None);
-        // All responses are awaited, so that the count is right after a failure too.
-        for (path, call) in paths.iter().zip(calls) {
-            match call.await {
-                Ok(()) => self.deleted += 1,
-                Err(Error::NoNode) => {}
-                Err(Error::NotEmpty) => parents.push(path.clone()),
-                Err(error) => failure = failure.or(Some(failure_at_path(path)(error))),
-            }
+        if *deleted + batch.len() as u64 > confirmed {
+            return Err(FailureKind::Conflict.with_message(GROWING));
         }
-        failure.map_or(Ok(parents), Err)
+        let outcome = deleter.delete(batch).await;
+        *deleted += outcome.deleted;
+        if let Some(first) = outcome.failures.into_iter().next() {
+            return Err(failure(first));
+        }
     }
 }
 
+fn failure(PathError { path, error }: PathError) -> Failure {
+    if matches!(error, Error::NotEmpty) {
+        FailureKind::Conflict.with_message(GROWING)
+    } else if matches!(error, Error::Unfit { .. }) {
+        invalid_request(error.to_string())
+    } else {
+        failure_at_path(&path)(error)
+    }
+}
+
+const GROWING: &str = "a client is creating znodes in the subtree";
 const STEP_TIME: Duration = Duration::from_secs(2);

@@ -11,9 +11,9 @@ use crate::api::tree::{
     Child, ChildSubtreeSize, ChildrenPage, LargestSubtrees, ListChildren, ZnodePathRequest,
 };
 use crate::failure::{Result, failure_at_path, invalid_request};
-use quorate_client::{Client, Error, ErrorCode};
+use quorate_client::subtree::{RECENT_NAMES_MAX, next_page, recent_names};
+use quorate_client::{Client, Error};
 use std::time::{Duration, Instant};
-use wire::ChildrenPageRequest;
 
 /// A listing in progress.
 pub(crate) struct ChildrenPager {
@@ -61,26 +61,16 @@ impl ChildrenPager {
     }
 
     async fn next_page(&mut self, client: &Client) -> Result<Vec<String>> {
-        let first = self.recent.is_empty().then_some(None);
-        for after in self.recent.iter().rev().map(|name| Some(name.as_str())).chain(first) {
-            let page = ChildrenPageRequest { parent: &self.parent, count: BATCH_SIZE, after };
-            match client.children(&page.to_string()).await {
-                Err(Error::Refused(ErrorCode::BadArguments)) => {}
-                result => {
-                    let names = result.map_err(failure_at_path(&self.parent))?;
-                    self.is_done = names.len() < BATCH_SIZE;
-                    self.recent = resume_cursor_names(&names).to_vec();
-                    return Ok(names);
-                }
-            }
-        }
-        let why = format!("{}: children were deleted during the listing; start again", self.parent);
-        Err(FailureKind::Conflict.with_message(why))
+        let page = next_page(client, &self.parent, BATCH_SIZE, &self.recent).await;
+        let Some(names) = page.map_err(failure_at_path(&self.parent))? else {
+            let why =
+                format!("{}: children were deleted during the listing; start again", self.parent);
+            return Err(FailureKind::Conflict.with_message(why));
+        };
+        self.is_done = names.len() < BATCH_SIZE;
+        self.recent = recent_names(&names).to_vec();
+        Ok(names)
     }
-}
-
-fn resume_cursor_names(names: &[String]) -> &[String] {
-    &names[names.len().saturating_sub(RECENT_NAMES_MAX)..]
 }
 
 /// Returns a page of children. In a sorted listing, the cursor (`after` and `next`) is the last
@@ -115,7 +105,7 @@ pub(crate) async fn list_children_page(
         } else if pager.is_sorted {
             break Some(names[end - 1].clone());
         } else if shown.len() == PAGE_SIZE || began.elapsed() > FILTER_TIME_MAX {
-            break Some(format!("/{}", resume_cursor_names(&names[..end]).join("/")));
+            break Some(format!("/{}", recent_names(&names[..end]).join("/")));
         }
     };
     let is_sorted = pager.is_sorted || total == 0;
@@ -203,9 +193,8 @@ pub(crate) async fn largest_subtrees(
 const PAGE_SIZE: usize = 200;
 /// The number of names per request, and also the number of requests in flight.
 pub(super) const BATCH_SIZE: usize = 1_000;
-const RECENT_NAMES_MAX: usize = 16;
 const LARGEST_SUBTREES_MAX: usize = 50;
 const SORTED_MAX: i32 = 10_000;
-const WHOLE_MAX: i32 = 100_000;
+pub(super) const WHOLE_MAX: i32 = 100_000;
 const FILTER_TIME_MAX: Duration = Duration::from_millis(500);
 const COUNT_TIME_MAX: Duration = Duration::from_millis(800);

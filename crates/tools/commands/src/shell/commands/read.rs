@@ -8,7 +8,8 @@ use crate::shell::subtree;
 use crate::shell::watch_printer::WatchType;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use quorate_client::{Error, if_there};
+use quorate_client::subtree::page_if_too_large;
+use quorate_client::{Client, Error, Stat, if_there};
 
 pub(crate) async fn get(shell: &mut Shell, parsed: &ParsedLine) -> Result<(), CommandFailure> {
     let (client, path) = (shell.client()?, parsed.path_argument(0));
@@ -40,11 +41,20 @@ pub(crate) async fn ls(shell: &mut Shell, parsed: &ParsedLine) -> Result<(), Com
         shell.watch_printer.follow_watch(watch, WatchType::Children);
         (names, stat)
     } else {
-        client.children_with_stat(path).await.at_path(path)?
+        children_with_stat(&client, path).await.at_path(path)?
     };
     print_result(&show::format_sorted_list(names));
     show::print_stat_if_requested(parsed, &stat);
     Ok(())
+}
+
+async fn children_with_stat(client: &Client, path: &str) -> Result<(Vec<String>, Stat), Error> {
+    let error = match client.children_with_stat(path).await {
+        Ok(listing) => return Ok(listing),
+        Err(error) => error,
+    };
+    let names = page_if_too_large(client, path, Err(error)).await?;
+    Ok((names, client.exists(path).await?.ok_or(Error::NoNode)?))
 }
 
 /// Prints all paths under a node, one per line: first all children of a node, and then the

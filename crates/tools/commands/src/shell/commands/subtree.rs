@@ -6,6 +6,7 @@ use crate::shell::show::{print_notice, print_result};
 use crate::shell::state::Shell;
 use crate::shell::subtree::{self, IN_FLIGHT_MAX};
 use quorate_client::Error;
+use quorate_client::subtree::{PathError, SubtreeDeleter};
 
 /// The default of zkCli.
 const DELETE_BATCH_DEFAULT: usize = 1000;
@@ -17,18 +18,21 @@ pub(crate) async fn delete_all(
     let (client, path) = (shell.client()?, parsed.path_argument(0));
     let batch: Option<usize> = parsed.flag_number("b", "-b argument must be an int value")?;
     let batch = batch.unwrap_or(DELETE_BATCH_DEFAULT).max(1);
-    let mut paths = subtree::list_subtree(&client, path).await?;
-    // Children must be deleted before their parents. Pipelining preserves the order.
-    paths.reverse();
+    let begin = async || SubtreeDeleter::new(&client, path, None).await;
+    // Like zkCli, delete nothing if a part of the subtree cannot be listed.
+    begin().await.or_else(failure)?.check_listable().await.or_else(failure)?;
+    let mut deleter = begin().await.or_else(failure)?;
     let mut failed = false;
-    for batch in paths.chunks(batch) {
-        let calls: Vec<_> = batch.iter().map(|path| client.delete(path, None)).collect();
-        for (path, call) in batch.iter().zip(calls) {
-            match call.await {
-                Ok(()) | Err(Error::NoNode) => {}
-                Err(error) if error.is_final() => return Err(error).at_path(path),
-                Err(_) => failed = true,
+    loop {
+        let paths = deleter.next_batch(batch).await.or_else(failure)?;
+        if paths.is_empty() {
+            break;
+        }
+        for remaining in deleter.delete(paths).await.failures {
+            if remaining.error.is_final() {
+                return failure(remaining);
             }
+            failed = true;
         }
     }
     if failed {
@@ -37,6 +41,10 @@ pub(crate) async fn delete_all(
         ));
     }
     Ok(())
+}
+
+fn failure<T>(PathError { path, error }: PathError) -> Result<T, CommandFailure> {
+    Err(error).at_path(&path)
 }
 
 pub(crate) async fn tree(shell: &mut Shell, parsed: &ParsedLine) -> Result<(), CommandFailure> {
