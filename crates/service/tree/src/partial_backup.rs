@@ -29,7 +29,9 @@ impl PartialBackupMarker {
         vec![entry(CHROOT_SCHEME, &self.chroot), entry(PATH_SCHEME, &self.top)]
     }
 
-    pub(crate) fn from_acl(list: &[Acl]) -> PartialBackupMarker {
+    /// The marker in an entry of the ACL table.
+    #[must_use]
+    pub fn from_acl(list: &[Acl]) -> PartialBackupMarker {
         let path = |scheme: &str| {
             let entry = list.iter().find(|entry| entry.id.scheme == scheme);
             entry.map(|entry| entry.id.id.clone()).unwrap_or_default()

@@ -7,13 +7,16 @@
 //!
 //! # Invariants
 //! - A backup file gets its final name only after it has been read back, verified and made durable.
+//! - A snapshot from a server is copied and verified item by item; no tree is built from it.
 //! - No existing file is ever overwritten. Old backups are removed only once a new one exists.
 //! - A running ensemble is modified only with `--yes`, and only where it differs from the backup.
 
 mod admin;
 mod apply;
+mod copy;
 mod counters;
 mod create;
+mod destination;
 pub(crate) mod directory;
 mod disk;
 mod from_nodes;
@@ -27,9 +30,14 @@ mod progress;
 mod restore;
 mod retention;
 pub(crate) mod snapshot;
+mod stream;
 mod subtree;
+mod summary;
+#[cfg(test)]
+mod tests;
 
 pub use create::BackupArguments;
+pub use destination::remove_unfinished_files;
 pub use new_ensemble::InitialState;
 pub use restore::RestoreArguments;
 pub(crate) use subtree::SERVERS_OWN;

@@ -105,6 +105,24 @@ impl<D: Disk> SnapshotReader<D> {
         }))
     }
 
+    /// How many sessions [`SnapshotReader::next_item`] has yet to return.
+    #[must_use]
+    pub fn sessions_left(&self) -> usize {
+        if let Section::Sessions(left) = self.section { left } else { 0 }
+    }
+
+    /// How many ACLs [`SnapshotReader::next_item`] has yet to return. Call it after the sessions.
+    ///
+    /// # Errors
+    /// [`Error::Corrupt`], [`Error::Io`].
+    pub fn acls_left(&mut self) -> Result<usize, Error> {
+        assert_eq!(self.sessions_left(), 0, "the number of ACLs follows the sessions");
+        if let Section::Sessions(_) = self.section {
+            self.section = Section::Acls(self.read_count()?);
+        }
+        Ok(if let Section::Acls(left) = self.section { left } else { 0 })
+    }
+
     fn advance(&mut self) -> Result<Option<NextItemLayout>, Error> {
         loop {
             match self.section {

@@ -85,14 +85,28 @@ impl<D: Disk> SnapshotWriter<D> {
         &mut self,
         sessions: impl ExactSizeIterator<Item = (SessionId, i32)>,
     ) -> Result<(), Error> {
-        self.enter_section(Section::Sessions, Section::Acls);
-        put_int(&mut self.pending, count_as_i32(sessions.len()));
+        self.begin_sessions(sessions.len());
         for (session, timeout_ms) in sessions {
-            put_long(&mut self.pending, session.0);
-            put_int(&mut self.pending, timeout_ms);
-            self.write()?;
+            self.session(session, timeout_ms)?;
         }
         Ok(())
+    }
+
+    /// Like [`SnapshotWriter::sessions`], for a caller that does not have them all at once. It must
+    /// call [`SnapshotWriter::session`] `count` times.
+    pub fn begin_sessions(&mut self, count: usize) {
+        self.enter_section(Section::Sessions, Section::Acls);
+        put_int(&mut self.pending, count_as_i32(count));
+    }
+
+    /// Writes one of the sessions that [`SnapshotWriter::begin_sessions`] has announced.
+    ///
+    /// # Errors
+    /// [`Error::Io`].
+    pub fn session(&mut self, session: SessionId, timeout_ms: i32) -> Result<(), Error> {
+        put_long(&mut self.pending, session.0);
+        put_int(&mut self.pending, timeout_ms);
+        self.write()
     }
 
     /// Writes all ACLs with their ids, except the open ACL (-1).
@@ -103,15 +117,29 @@ impl<D: Disk> SnapshotWriter<D> {
         &mut self,
         acls: impl ExactSizeIterator<Item = (i64, &'a [Acl])>,
     ) -> Result<(), Error> {
-        self.enter_section(Section::Acls, Section::Nodes);
-        put_int(&mut self.pending, count_as_i32(acls.len()));
+        self.begin_acls(acls.len());
         for (id, list) in acls {
-            put_long(&mut self.pending, id);
-            put_int(&mut self.pending, count_as_i32(list.len()));
-            list.iter().for_each(|acl| acl.encode(&mut self.pending));
-            self.write()?;
+            self.acl(id, list)?;
         }
         Ok(())
+    }
+
+    /// Like [`SnapshotWriter::acls`], for a caller that does not have them all at once. It must
+    /// call [`SnapshotWriter::acl`] `count` times.
+    pub fn begin_acls(&mut self, count: usize) {
+        self.enter_section(Section::Acls, Section::Nodes);
+        put_int(&mut self.pending, count_as_i32(count));
+    }
+
+    /// Writes one of the ACLs that [`SnapshotWriter::begin_acls`] has announced.
+    ///
+    /// # Errors
+    /// [`Error::Io`].
+    pub fn acl(&mut self, id: i64, list: &[Acl]) -> Result<(), Error> {
+        put_long(&mut self.pending, id);
+        put_int(&mut self.pending, count_as_i32(list.len()));
+        list.iter().for_each(|acl| acl.encode(&mut self.pending));
+        self.write()
     }
 
     /// Writes one node. Parents must precede their children, and the root is first, with the empty

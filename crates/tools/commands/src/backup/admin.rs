@@ -4,12 +4,13 @@
 //! so the snapshot may be fuzzy: it may contain only some of the concurrent changes. In that case
 //! another snapshot is requested.
 
+use crate::backup::copy::ReceivedSnapshot;
 use crate::backup::progress::Progress;
-use crate::backup::snapshot::{TreeSnapshot, load};
+use crate::backup::stream::copy_and_sync;
+use crate::backup::summary::summarize;
 use anyhow::{Result, anyhow, bail, ensure};
 use base::Zxid;
 use std::fs::File;
-use std::io::{Read, Write};
 use std::path::Path;
 use std::thread;
 use std::time::Duration;
@@ -36,7 +37,7 @@ pub(crate) fn fetch_exact_snapshot(
     client: &Client,
     identity: Option<&str>,
     dir: &Path,
-) -> Result<TreeSnapshot> {
+) -> Result<ReceivedSnapshot> {
     let file = dir.join("received");
     let mut taken = None;
     for attempt in 0..ATTEMPTS_MAX {
@@ -50,9 +51,9 @@ pub(crate) fn fetch_exact_snapshot(
             continue;
         }
         let begun = download_snapshot(response, &file)?;
-        let snapshot = load(&file, begun)?;
-        let is_exact = snapshot.is_exact;
-        taken = Some(snapshot);
+        let summary = summarize(&file, begun)?;
+        let is_exact = summary.is_exact;
+        taken = Some(ReceivedSnapshot { path: file.clone(), summary });
         if is_exact {
             break;
         }
@@ -64,7 +65,7 @@ pub(crate) fn fetch_exact_snapshot(
 
 /// Writes the response body to a file, and returns the zxid of the last transaction before the
 /// snapshot.
-fn download_snapshot(response: StreamingResponse, path: &Path) -> Result<Option<Zxid>> {
+fn download_snapshot(mut response: StreamingResponse, path: &Path) -> Result<Option<Zxid>> {
     let status = response.status;
     let header = |name: &str| response.headers.get(name)?.to_str().ok().map(str::to_owned);
     let begun = header("last_zxid").and_then(|text| parse_zxid(&text));
@@ -74,18 +75,7 @@ fn download_snapshot(response: StreamingResponse, path: &Path) -> Result<Option<
         bail!(explain_failure(status, &response.text().unwrap_or_default()));
     }
     let progress = Progress::new("receiving", size.unwrap_or(0));
-    let (mut file, mut reader) = (File::create(path)?, response);
-    let (mut chunk, mut received) = (vec![0; CHUNK_SIZE], 0);
-    loop {
-        match reader.read(&mut chunk)? {
-            0 => break,
-            read => {
-                file.write_all(&chunk[..read])?;
-                received += read as u64;
-                progress.add(read as u64);
-            }
-        }
-    }
+    let received = copy_and_sync(&mut response, &File::create(path)?, &progress)?;
     ensure!(
         size.is_none_or(|size| size == received),
         "the connection ended after {received} bytes of the snapshot"
@@ -120,8 +110,6 @@ fn explain_failure(status: StatusCode, body: &str) -> String {
 fn parse_zxid(text: &str) -> Option<Zxid> {
     i64::from_str_radix(text.trim().strip_prefix("0x")?, 16).ok().map(Zxid)
 }
-
-const CHUNK_SIZE: usize = 256 << 10;
 
 #[cfg(test)]
 mod tests {

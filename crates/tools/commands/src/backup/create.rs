@@ -1,19 +1,26 @@
 //! The `backup` command: selects the source of the state, and writes the backup.
 
+use crate::backup::copy::{CopiedSnapshot, ReceivedSnapshot, copy_exact, copy_subtree};
+use crate::backup::destination::{BackupDestination, StoredBackup, VerifiedBackup};
 use crate::backup::directory::NO_LOG_TEXT;
 use crate::backup::history_point::HistoryPoint;
 use crate::backup::local::LocalServer;
+use crate::backup::progress::Progress;
 use crate::backup::retention::Retention;
-use crate::backup::snapshot::{
-    BackupDestination, INCOMPLETE_TEXT, TreeSnapshot, WrittenBackup, node_count,
-};
+use crate::backup::snapshot::{self, INCOMPLETE_TEXT, TreeSnapshot};
+use crate::backup::stream::{Stream, copy_and_sync, stdout_file};
+use crate::backup::summary::StateFingerprint;
 use crate::backup::{admin, directory, from_nodes, live, subtree};
 use crate::connect::ConnectOptions;
 use anyhow::{Context, Result, ensure};
+use base::Zxid;
 use clap::{ArgGroup, Args};
-use std::io::{self, IsTerminal, Write, stdout};
+use std::fs::File;
+use std::io::{IsTerminal, stdout};
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use storage::{Compression, SnapshotWriter};
 
 /// Back up the state of an ensemble to a file from which any server can start.
 ///
@@ -77,71 +84,128 @@ pub(crate) fn run(arguments: &BackupArguments) -> Result<()> {
         "stdout is a terminal: redirect it, or name a file"
     );
     let mut retention = arguments.keep.map(|n| Retention::open(&arguments.file, n)).transpose()?;
+    if let Some(data_dir) = &arguments.local
+        && is_piped
+        && retention.is_none()
+        && arguments.path == "/"
+    {
+        return stream_to_stdout(LocalServer::connect(data_dir)?);
+    }
     let mut target = BackupDestination::new(&match &retention {
         Some(retention) => retention.path.clone(),
         None if is_piped => std::env::temp_dir(),
         None => arguments.file.clone(),
     })?;
     let mut server = arguments.local.as_deref().map(LocalServer::connect).transpose()?;
-    let snapshot = arguments.read_state(server.as_mut(), &target)?;
+    let backup = VerifiedBackup::read_back(arguments.write_state(server.as_mut(), &target)?)?;
+    let summary = &backup.summary;
     // A backup of a subtree neither replaces a whole one, nor counts as one in the metrics.
-    let mut server = server.filter(|_| snapshot.partial.is_none());
-    arguments.report_missing_log()?;
+    let mut server = server.filter(|_| summary.state.partial.is_none());
     if let Some(retention) = &mut retention {
         match server.as_ref().and_then(|server| server.identity) {
-            Some(identity) => target.rename(retention.select_predecessors(&snapshot, identity)),
+            Some(identity) => target.rename(retention.select_predecessors(summary, identity)),
             None => retention.check_successor(
-                &snapshot,
+                summary,
                 arguments.admin.is_none() && arguments.server.is_none(),
             )?,
         }
     }
-    if !snapshot.is_exact && arguments.from_data.is_none() {
-        eprintln!(
-            "quorate: the tree kept changing: writes made just before {} may be only partly \
-             included; --local and --from-data give an exact state",
-            snapshot.zxid
-        );
-    }
-    let zxid = snapshot.zxid;
+    let description = describe(&summary.state, backup.size);
     if is_piped {
-        let mut file = target.write_unnamed(&snapshot)?;
-        let size =
-            io::copy(&mut file, &mut stdout()).and_then(|size| stdout().flush().map(|()| size));
-        let (nodes, size) = (node_count(&snapshot.tree), size.context("stdout")?);
-        eprintln!("quorate: {nodes} nodes, {size} bytes, the state after {zxid}");
+        let mut file = File::open(&backup.path)?;
+        // The file lasts until it is closed, so a signal during the copy leaves nothing behind.
+        drop(target);
+        let progress = Progress::new("writing", backup.size);
+        copy_and_sync(&mut file, &stdout_file()?, &progress).context("stdout")?;
+        drop(progress);
+        eprintln!("quorate: {description}");
         server.iter_mut().for_each(LocalServer::report_stored);
         return Ok(());
     }
-    let WrittenBackup { path, nodes, size, already_existed } = target.write(&snapshot)?;
+    let StoredBackup { path, already_existed } = target.store(&backup)?;
     let there = if already_existed { ", unchanged since an earlier backup" } else { "" };
-    println!("{}: {nodes} nodes, {size} bytes, the state after {zxid}{there}", path.display());
+    println!("{}: {description}{there}", path.display());
     server.iter_mut().for_each(LocalServer::report_stored);
     retention.map_or(Ok(()), Retention::remove_old)
 }
 
+/// Needs no temporary file, which would take the container's memory if `TMPDIR` is a tmpfs.
+fn stream_to_stdout(mut server: LocalServer) -> Result<()> {
+    let incoming = server.request_snapshot()?;
+    let (zxid, output) = (incoming.zxid, Stream::Output(Arc::new(stdout_file()?)));
+    let writer = SnapshotWriter::create(output, Path::new("stdout"), zxid, Compression::None)?;
+    let CopiedSnapshot { file, state } = copy_exact(incoming.into_reader()?, writer, zxid)?;
+    eprintln!("quorate: {}", describe(&state, file.len));
+    server.report_stored();
+    Ok(())
+}
+
+fn describe(state: &StateFingerprint, size: u64) -> String {
+    format!("{} nodes, {size} bytes, the state after {}", state.nodes, state.zxid)
+}
+
+fn warn_of_changes(zxid: Zxid) {
+    eprintln!(
+        "quorate: the tree kept changing: writes made just before {zxid} may be only partly \
+         included; --local and --from-data give an exact state"
+    );
+}
+
 impl BackupArguments {
-    fn read_state(
+    /// Writes the source's state into the temporary directory of `target`.
+    fn write_state(
         &self,
         local: Option<&mut LocalServer>,
         target: &BackupDestination,
-    ) -> Result<TreeSnapshot> {
-        let whole = match (&self.from_data, &self.admin, &self.server) {
-            (Some(data), _, _) => self.read_from_files(data)?,
-            (None, Some(url), None) => self.read_via_admin(url, target)?,
-            (None, Some(url), Some(servers)) => match self.read_via_admin(url, target) {
-                Ok(snapshot) => snapshot,
-                Err(error) => {
+    ) -> Result<CopiedSnapshot> {
+        let state = match (&self.from_data, &self.admin, &self.server) {
+            (Some(data), _, _) => {
+                let mut state = self.read_from_files(data)?;
+                if self.path != "/" {
+                    state = subtree::extract_subtree(&state, &self.path)?;
+                }
+                self.report_missing_log()?;
+                state
+            }
+            (None, Some(url), servers) => match (self.read_via_admin(url, target), servers) {
+                (Ok(received), _) => return self.copy_received(&received, target),
+                (Err(error), None) => return Err(error),
+                (Err(error), Some(servers)) => {
                     eprintln!("quorate: {error:#}; reading as a client");
-                    return self.read_via_client(servers);
+                    self.read_via_client(servers)?
                 }
             },
-            (None, None, Some(servers)) => return self.read_via_client(servers),
+            (None, None, Some(servers)) => self.read_via_client(servers)?,
             (None, None, None) => {
-                local.expect("the parser wants a source").fetch_snapshot(target.temp_dir())?
+                return self.copy_local(local.expect("the parser wants a source"), target);
             }
         };
-        if self.path == "/" { Ok(whole) } else { subtree::extract_subtree(&whole, &self.path) }
+        snapshot::write(&state, target.temp_dir(), target.compression())
+    }
+
+    fn copy_local(
+        &self,
+        server: &mut LocalServer,
+        target: &BackupDestination,
+    ) -> Result<CopiedSnapshot> {
+        let incoming = server.request_snapshot()?;
+        if self.path != "/" {
+            return self.copy_received(&incoming.save(target.temp_dir())?, target);
+        }
+        let zxid = incoming.zxid;
+        copy_exact(incoming.into_reader()?, target.create_writer(zxid)?, zxid)
+    }
+
+    fn copy_received(
+        &self,
+        received: &ReceivedSnapshot,
+        target: &BackupDestination,
+    ) -> Result<CopiedSnapshot> {
+        let zxid = received.summary.state.zxid;
+        if !received.summary.is_exact {
+            warn_of_changes(zxid);
+        }
+        copy_subtree(received, target.create_writer(zxid)?, &self.path)
     }
 
     fn read_from_files(&self, data: &Path) -> Result<TreeSnapshot> {
@@ -180,7 +244,7 @@ impl BackupArguments {
         Ok(())
     }
 
-    fn read_via_admin(&self, url: &str, target: &BackupDestination) -> Result<TreeSnapshot> {
+    fn read_via_admin(&self, url: &str, target: &BackupDestination) -> Result<ReceivedSnapshot> {
         let identity = self.access.identities()?.into_iter().next();
         let identity = identity.map(|(scheme, credentials)| format!("{scheme} {credentials}"));
         let tls = self.access.properties()?.and_then(|properties| properties.tls);
@@ -200,6 +264,9 @@ impl BackupArguments {
             "quorate: read as a client: {ephemerals} ephemeral nodes and all sessions are omitted; \
              container and TTL nodes become persistent nodes"
         );
+        if !snapshot.is_exact {
+            warn_of_changes(snapshot.zxid);
+        }
         Ok(TreeSnapshot {
             partial: subtree::partial_marker(crate::connect::chroot_of(servers), &self.path),
             ..snapshot

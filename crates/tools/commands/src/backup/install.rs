@@ -45,7 +45,7 @@ pub(crate) fn install_snapshot(
     let summary = state.prepare(&origin);
     let mut snapshot = TreeSnapshot { zxid: origin.first_zxid(), ..state.snapshot };
     origin.begin_history(&mut snapshot.tree);
-    let path = write(&snapshot, &snapshots, Compression::None)?;
+    let path = write(&snapshot, &snapshots, Compression::None)?.file.path;
     origin.write_zab_identity(&StdDisk, &EngineDirs { member: dirs.clone() })?;
     // If the member was marked as having lost its database, clear the mark, so that it may vote
     // again.

@@ -1,14 +1,21 @@
 //! `backup --local`: fetches a snapshot from the server on this machine. The server has caught up
 //! with a quorum first, and the snapshot is exact.
 
-use crate::backup::snapshot::{TreeSnapshot, load};
+use crate::backup::copy::ReceivedSnapshot;
+use crate::backup::progress::Progress;
+use crate::backup::snapshot::reword_corruption_error;
+use crate::backup::stream::{Stream, copy_and_sync};
+use crate::backup::summary::summarize;
 use crate::control::ControlConnection;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use base::Zxid;
-use std::fs::{self, File};
-use std::io::{self, Read};
+use std::fs::File;
+use std::io::{self, BufRead, Chain, Cursor, Read, Take};
+use std::os::unix::net::UnixStream;
 use std::path::Path;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use storage::{Compression, SnapshotReader};
 
 /// The server from which a backup is taken.
 #[derive(Debug)]
@@ -24,20 +31,26 @@ impl LocalServer {
         Ok(LocalServer { connection, identity: None })
     }
 
-    /// Fetches the snapshot, through a temporary file in `dir`.
-    pub(crate) fn fetch_snapshot(&mut self, dir: &Path) -> Result<TreeSnapshot> {
+    /// Requests a snapshot. Read all of it before the next request.
+    pub(crate) fn request_snapshot(&mut self) -> Result<IncomingSnapshot> {
         let header = self.connection.request("backup", SNAPSHOT_TIME_MAX)?;
         let mut numbers = header.split(' ').map_while(|word| u64::from_str_radix(word, 16).ok());
         let (zxid, size) = numbers.next().zip(numbers.next()).context("a malformed response")?;
         self.identity = numbers.next();
-        let path = dir.join("received");
-        let mut body = (&mut self.connection.0).take(size);
-        let received = File::create(&path).and_then(|mut file| io::copy(&mut body, &mut file));
-        let received = received.with_context(|| path.display().to_string())?;
-        ensure!(received == size, "the server has stopped after {received} bytes of the snapshot");
-        let snapshot = load(&path, Some(Zxid(zxid.cast_signed())))?;
-        fs::remove_file(path)?;
-        Ok(snapshot)
+        let socket = &mut self.connection.0;
+        let mut beginning = Vec::new();
+        socket.take(size.min(Compression::BEGINNING_SIZE as u64)).read_to_end(&mut beginning)?;
+        let buffered = socket.buffer().len();
+        beginning.extend(socket.buffer());
+        socket.consume(buffered);
+        Ok(IncomingSnapshot {
+            zxid: Zxid(zxid.cast_signed()),
+            compression: Compression::of(&beginning),
+            body: Body {
+                bytes: Cursor::new(beginning).chain(socket.get_ref().try_clone()?).take(size),
+                size,
+            },
+        })
     }
 
     /// Lets the server report the time of this backup in its metrics.
@@ -45,6 +58,53 @@ impl LocalServer {
         if let Err(error) = self.connection.request("stored", REPORT_TIME_MAX) {
             eprintln!("quorate: the backup is complete, but the metrics will not show it: {error}");
         }
+    }
+}
+
+/// A snapshot that the server is sending.
+#[derive(Debug)]
+pub(crate) struct IncomingSnapshot {
+    /// The snapshot is the exact state after this transaction.
+    pub(crate) zxid: Zxid,
+    compression: Compression,
+    body: Body,
+}
+
+impl IncomingSnapshot {
+    /// Reads the snapshot as it arrives.
+    pub(crate) fn into_reader(self) -> Result<SnapshotReader<Stream>> {
+        let stream = Stream::Input(Arc::new(Mutex::new(self.body)));
+        SnapshotReader::open(&stream, Path::new("the server's snapshot"), self.compression)
+            .map_err(reword_corruption_error)
+    }
+
+    /// Saves the snapshot in a temporary file in `dir`, and verifies it.
+    pub(crate) fn save(mut self, dir: &Path) -> Result<ReceivedSnapshot> {
+        let path = dir.join("received");
+        let progress = Progress::new("receiving", self.body.size);
+        let saved =
+            File::create(&path).and_then(|file| copy_and_sync(&mut self.body, &file, &progress));
+        saved.with_context(|| path.display().to_string())?;
+        Ok(ReceivedSnapshot { summary: summarize(&path, Some(self.zxid))?, path })
+    }
+}
+
+/// The bytes of a snapshot. It is an error if they end early.
+#[derive(Debug)]
+struct Body {
+    bytes: Take<Chain<Cursor<Vec<u8>>, UnixStream>>,
+    size: u64,
+}
+
+impl Read for Body {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let read = self.bytes.read(buffer)?;
+        if read == 0 && !buffer.is_empty() && self.bytes.limit() > 0 {
+            let received = self.size - self.bytes.limit();
+            let text = format!("the server has stopped after {received} bytes of the snapshot");
+            return Err(io::Error::other(text));
+        }
+        Ok(read)
     }
 }
 

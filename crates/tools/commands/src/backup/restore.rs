@@ -4,11 +4,13 @@
 use crate::backup::InitialState;
 use crate::backup::apply::{RestoreAttemptOutcome, apply_plan};
 use crate::backup::counters::{LaggingSequenceCounter, advance_counters};
+use crate::backup::destination::create_temp_dir;
 use crate::backup::install::install_snapshot;
 use crate::backup::live;
 use crate::backup::plan::{PathMapping, RestorePlan, StepDisplay};
 use crate::backup::progress::Progress;
 use crate::backup::snapshot::{INCOMPLETE_TEXT, TreeSnapshot, load};
+use crate::backup::stream::copy_and_sync;
 use crate::backup::subtree::{extract_subtree, is_in_subtree};
 use crate::connect::ConnectOptions;
 use crate::connect::chroot_of;
@@ -133,9 +135,10 @@ fn read_backup(arguments: &RestoreArguments) -> Result<TreeSnapshot> {
 
 fn load_stdin() -> Result<TreeSnapshot> {
     ensure!(!stdin().is_terminal(), "stdin is a terminal: redirect it, or name a file");
-    let mut copy = tempfile::NamedTempFile::with_prefix("quorate-stdin-")?;
-    std::io::copy(&mut stdin(), &mut copy)?;
-    load(copy.path(), None)
+    let dir = create_temp_dir(&std::env::temp_dir())?;
+    let copy = dir.path().join("quorate-stdin");
+    copy_and_sync(&mut stdin(), &std::fs::File::create(&copy)?, &Progress::new("bytes read", 0))?;
+    load(&copy, None)
 }
 
 /// Rejects the restore of a partial backup if it would delete nodes that the backup does not cover.

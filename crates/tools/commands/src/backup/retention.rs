@@ -4,7 +4,7 @@
 //! Those two decide which backups it replaces. Other sources may be stale or have lost their data,
 //! so their contents are compared. Only files with exactly such names are ever removed.
 
-use crate::backup::snapshot::{TreeSnapshot, load};
+use crate::backup::summary::{SnapshotSummary, summarize};
 use anyhow::{Context, Result, bail, ensure};
 use base::Zxid;
 use jiff::Timestamp;
@@ -60,13 +60,13 @@ impl Retention {
     }
 
     /// Finds the backups that a confirmed state may replace, and returns the path for its own.
-    pub(crate) fn select_predecessors(&mut self, state: &TreeSnapshot, identity: u64) -> PathBuf {
+    pub(crate) fn select_predecessors(&mut self, new: &SnapshotSummary, identity: u64) -> PathBuf {
         let all = self.existing.len() + self.confirmed.len();
-        let is_earlier = |it: &&(u64, Zxid, PathBuf)| it.0 == identity && it.1 <= state.zxid;
+        let is_earlier = |it: &&(u64, Zxid, PathBuf)| it.0 == identity && it.1 <= new.state.zxid;
         let earlier =
             Vec::from_iter(self.confirmed.iter().filter(is_earlier).map(|it| it.2.clone()));
         // Backups without an identity are from before the job used --local.
-        if earlier.len() < self.confirmed.len() || self.check_successor(state, true).is_err() {
+        if earlier.len() < self.confirmed.len() || self.check_successor(new, true).is_err() {
             self.existing.clear();
         }
         self.existing.extend(earlier);
@@ -76,15 +76,15 @@ impl Retention {
             );
         }
         let time = self.path.file_stem().unwrap_or_default().display();
-        self.path.with_file_name(format!("{time}-{identity:016x}-{:x}.gz", state.zxid.0))
+        self.path.with_file_name(format!("{time}-{identity:016x}-{:x}.gz", new.state.zxid.0))
     }
 
-    /// Checks that `state` is a successor of the newest readable backup. A server that has lost its
+    /// Checks that `new` is a successor of the newest readable backup. A server that has lost its
     /// disk would otherwise displace all good backups, just when they are needed.
     ///
     /// # Errors
     /// If it is not.
-    pub(crate) fn check_successor(&self, state: &TreeSnapshot, is_from_files: bool) -> Result<()> {
+    pub(crate) fn check_successor(&self, new: &SnapshotSummary, is_from_files: bool) -> Result<()> {
         // A wrong clock may have dated some backups in the future. The latest state can then be in
         // either group.
         let (past, future) =
@@ -92,8 +92,8 @@ impl Retention {
         for path in future {
             eprintln!("quorate: {}: dated in the future: check the clock", path.display());
         }
-        compare_with_newest(past, state, is_from_files)?;
-        compare_with_newest(future, state, is_from_files)
+        compare_with_newest(past, new, is_from_files)?;
+        compare_with_newest(future, new, is_from_files)
     }
 
     /// Removes the oldest backups. The new one always stays, even if the clock was set back.
@@ -109,20 +109,22 @@ impl Retention {
     }
 }
 
-/// Fails unless `state` may replace the last readable file in `backups`.
+/// Fails unless `new` may replace the last readable file in `backups`.
 fn compare_with_newest(
     backups: &[PathBuf],
-    state: &TreeSnapshot,
+    new: &SnapshotSummary,
     is_from_files: bool,
 ) -> Result<()> {
     for path in backups.iter().rev() {
-        let previous = load(path, None).inspect_err(|e| eprintln!("quorate: {e:#}")).ok();
+        let previous = summarize(path, None).inspect_err(|e| eprintln!("quorate: {e:#}")).ok();
         let cause = match previous {
-            Some(previous) if previous.partial != state.partial => "covers a different subtree",
-            _ if is_empty(state) && !previous.as_ref().is_some_and(is_empty) => {
+            Some(previous) if previous.state.partial != new.state.partial => {
+                "covers a different subtree"
+            }
+            _ if is_empty(new) && !previous.as_ref().is_some_and(is_empty) => {
                 "has no znodes, and may have lost its data"
             }
-            Some(previous) if is_from_files && is_older(state, &previous, path) => {
+            Some(previous) if is_from_files && is_older(new, &previous, path) => {
                 "is older (a stale member, a wrong --log-dir, or no new znode since a restore)"
             }
             Some(_) => break,
@@ -154,14 +156,14 @@ fn backup_time(path: &Path) -> Option<Timestamp> {
 }
 
 /// The zxid alone does not decide: it goes back if ZooKeeper's tools restore a backup.
-fn is_older(state: &TreeSnapshot, backup: &TreeSnapshot, path: &Path) -> bool {
+fn is_older(new: &SnapshotSummary, backup: &SnapshotSummary, path: &Path) -> bool {
     // The job's clock may have been behind the leader's, which sets the mtimes.
     let written = backup_time(path).map_or(0, Timestamp::as_millisecond);
-    state.zxid < backup.zxid && state.latest_mtime() <= written.max(backup.latest_mtime())
+    new.state.zxid < backup.state.zxid && new.latest_mtime <= written.max(backup.latest_mtime)
 }
 
-fn is_empty(TreeSnapshot { tree, .. }: &TreeSnapshot) -> bool {
-    tree.find("/").is_none_or(|root| tree.children(root).all(|name| name == "zookeeper"))
+fn is_empty(backup: &SnapshotSummary) -> bool {
+    !backup.has_client_znodes
 }
 
 /// The name of a backup, in UTC. Such names sort by time.

@@ -5,22 +5,22 @@
 //! transaction. That is not guaranteed, because a server's snapshots are fuzzy: the server keeps
 //! applying transactions while it writes a snapshot.
 
+use crate::backup::copy::CopiedSnapshot;
 use crate::backup::disk::ReadOnlyDisk;
 use crate::backup::progress::Progress;
 use crate::backup::subtree::is_in_subtree;
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use crate::backup::summary::StateFingerprint;
+use anyhow::{Context, Result, anyhow, bail};
 use base::Zxid;
 use jute::Encode;
 use std::collections::BTreeSet;
-use std::fs::{self, File, Permissions};
+use std::fs::File;
 use std::io::Read;
-use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use storage::{
-    Compression, Disk, Error, SnapshotDigest, SnapshotItem, SnapshotReader, SnapshotTrailer,
+    Compression, Error, SnapshotDigest, SnapshotItem, SnapshotReader, SnapshotTrailer,
     SnapshotWriter, StdDisk,
 };
-use tempfile::TempDir;
 use tree::{Config, PartialBackupMarker, Tree, TreeBuilder};
 use wire::{EphemeralOwnerCodec, TxnDigest};
 
@@ -115,14 +115,9 @@ pub(crate) fn detect_compression(path: &Path) -> Result<Compression> {
 /// # Errors
 /// If the file is corrupt, truncated or not a snapshot.
 pub(crate) fn load(path: &Path, begun: Option<Zxid>) -> Result<TreeSnapshot> {
-    let name = || path.display().to_string();
     let damaged = || format!("{}: damaged", path.display());
-    let compression = detect_compression(path)?;
-    let size = std::fs::metadata(path).with_context(name)?.len();
-    let disk = ReadOnlyDisk::new(Progress::new(&format!("reading {}", path.display()), size));
+    let mut reader = open_snapshot(path)?;
     let mut builder = TreeBuilder::new(TREE_CONFIG);
-    let mut reader =
-        SnapshotReader::open(&disk, path, compression).map_err(reword_corruption_error)?;
     let (mut trailer, mut latest) = (SnapshotTrailer::default(), Zxid::ZERO);
     while let Some(item) = reader.next_item().map_err(reword_corruption_error)? {
         match item {
@@ -137,27 +132,58 @@ pub(crate) fn load(path: &Path, begun: Option<Zxid>) -> Result<TreeSnapshot> {
     }
     let last = trailer.last_zxid.or(begun).unwrap_or(latest);
     let mut tree = builder.finish(last).with_context(damaged)?;
-    let digest = trailer
-        .digest
-        .filter(|digest| digest.version == TxnDigest::VERSION && digest.tree == tree.digest());
-    if digest.is_none() {
+    let Position { zxid, is_exact, is_confirmed } =
+        Position::new(&trailer, tree.digest(), begun, last);
+    if !is_confirmed {
         tree.expect_fuzzy();
     }
-    // Prefer the digest's zxid to `last`. The server computed the digest after it had read all
-    // nodes, so transactions that it applied later are not in the file. But use `last` if the
-    // digest is from another epoch, because the start of a new epoch has no digest of its own.
-    let zxid = digest.filter(|digest| digest.zxid.epoch() == last.epoch());
-    Ok(TreeSnapshot {
-        is_exact: digest.is_some() || begun == Some(last),
-        zxid: zxid.map_or(last, |digest| digest.zxid),
-        partial: tree.partial().cloned(),
-        tree,
-    })
+    Ok(TreeSnapshot { is_exact, zxid, partial: tree.partial().cloned(), tree })
+}
+
+/// Opens a snapshot, whatever its file name, and shows the progress of reading it.
+///
+/// # Errors
+/// If the file cannot be read, or is not a snapshot.
+pub(crate) fn open_snapshot(path: &Path) -> Result<SnapshotReader<ReadOnlyDisk>> {
+    let compression = detect_compression(path)?;
+    let size = std::fs::metadata(path).with_context(|| path.display().to_string())?.len();
+    let disk = ReadOnlyDisk::new(Progress::new(&format!("reading {}", path.display()), size));
+    SnapshotReader::open(&disk, path, compression).map_err(reword_corruption_error)
+}
+
+/// Where the nodes of a snapshot are in the ensemble's history.
+pub(crate) struct Position {
+    pub(crate) zxid: Zxid,
+    pub(crate) is_exact: bool,
+    /// Whether the nodes have the digest that the file records.
+    is_confirmed: bool,
+}
+
+impl Position {
+    /// `digest` is that of the nodes, and `last` the last transaction that they may reflect.
+    pub(crate) fn new(
+        trailer: &SnapshotTrailer,
+        digest: u64,
+        begun: Option<Zxid>,
+        last: Zxid,
+    ) -> Position {
+        let recorded =
+            trailer.digest.filter(|it| it.version == TxnDigest::VERSION && it.tree == digest);
+        // Prefer the digest's zxid to `last`. The server computed the digest after it had read all
+        // nodes, so transactions that it applied later are not in the file. But use `last` if the
+        // digest is from another epoch, because the start of a new epoch has no digest of its own.
+        let in_epoch = recorded.filter(|it| it.zxid.epoch() == last.epoch());
+        Position {
+            zxid: in_epoch.map_or(last, |it| it.zxid),
+            is_exact: recorded.is_some() || begun == Some(last),
+            is_confirmed: recorded.is_some(),
+        }
+    }
 }
 
 /// Rewords a corruption error for a backup file. The storage crate's message assumes a server's own
 /// files.
-fn reword_corruption_error(error: Error) -> anyhow::Error {
+pub(crate) fn reword_corruption_error(error: Error) -> anyhow::Error {
     if let Error::Corrupt { path, offset, damage, .. } = error {
         let advice = if offset == 0 {
             "; if it is an archive of a data directory, unpack it, and run `quorate backup --from-data`"
@@ -172,120 +198,6 @@ fn reword_corruption_error(error: Error) -> anyhow::Error {
     error.into()
 }
 
-/// A backup file to be written. It gets its final name once it is complete, durable and verified.
-#[derive(Debug)]
-pub(crate) struct BackupDestination {
-    /// The temporary directory in which the file is written first, next to its destination. It is
-    /// removed afterwards.
-    temp_dir: TempDir,
-    /// The directory of the file.
-    dir: PathBuf,
-    /// The name that the caller chose; `None` for the standard snapshot name.
-    name: Option<PathBuf>,
-}
-
-/// The result of writing a backup.
-#[derive(Debug)]
-pub(crate) struct WrittenBackup {
-    pub(crate) path: PathBuf,
-    pub(crate) nodes: usize,
-    /// The length of the file in bytes.
-    pub(crate) size: u64,
-    /// Whether a file with the same state already existed, and was left unchanged.
-    pub(crate) already_existed: bool,
-}
-
-impl BackupDestination {
-    /// Targets the file `path`, or a file inside `path` if it is a directory. Nothing is ever
-    /// overwritten.
-    ///
-    /// # Errors
-    /// If the file already exists, or cannot be created.
-    pub(crate) fn new(path: &Path) -> Result<BackupDestination> {
-        let (dir, name) = if path.is_dir() {
-            (path, None)
-        } else {
-            ensure!(!path.exists(), "{}: already exists: choose another name", path.display());
-            let parent = path.parent().filter(|dir| !dir.as_os_str().is_empty());
-            (parent.unwrap_or(Path::new(".")), Some(path.to_owned()))
-        };
-        // Only the owner may have access: a backup contains all data and all password hashes.
-        let workshop = tempfile::Builder::new().prefix(UNFINISHED_PREFIX).tempdir_in(dir);
-        let temp_dir = workshop.with_context(|| dir.display().to_string())?;
-        Ok(BackupDestination { temp_dir, dir: dir.to_owned(), name })
-    }
-
-    /// Chooses another name in the same directory.
-    pub(crate) fn rename(&mut self, path: PathBuf) {
-        self.name = Some(path);
-    }
-
-    /// A directory for temporary files that are needed only until the backup is written.
-    pub(crate) fn temp_dir(&self) -> &Path {
-        self.temp_dir.path()
-    }
-
-    /// Writes a state, reads it back, and renames the file to its final name.
-    ///
-    /// # Errors
-    /// On an I/O error, or if the state read back differs.
-    pub(crate) fn write(self, snapshot: &TreeSnapshot) -> Result<WrittenBackup> {
-        let unnamed = self.write_and_verify(snapshot)?;
-        let path = match &self.name {
-            Some(name) => name.clone(),
-            None => self.dir.join(unnamed.file_name().context("a snapshot has a name")?),
-        };
-        let (nodes, size) = (node_count(&snapshot.tree), fs::metadata(&unnamed)?.len());
-        if path.exists() {
-            let there = load(&path, Some(snapshot.zxid))?;
-            ensure!(
-                self.name.is_none() && is_same(snapshot, &there),
-                "{}: already exists with different contents: choose another name",
-                path.display()
-            );
-            return Ok(WrittenBackup { path, nodes, size, already_existed: true });
-        }
-        let context = || path.display().to_string();
-        fs::set_permissions(&unnamed, Permissions::from_mode(0o600)).with_context(context)?;
-        fs::rename(&unnamed, &path).with_context(context)?;
-        StdDisk.sync_dir(&self.dir).with_context(context)?;
-        Ok(WrittenBackup { path, nodes, size, already_existed: false })
-    }
-
-    /// Writes a state and reads it back. The returned file is unlinked, and exists only until it is
-    /// closed.
-    ///
-    /// # Errors
-    /// As for [`BackupDestination::write`].
-    pub(crate) fn write_unnamed(self, snapshot: &TreeSnapshot) -> Result<File> {
-        Ok(File::open(self.write_and_verify(snapshot)?)?)
-    }
-
-    fn write_and_verify(&self, snapshot: &TreeSnapshot) -> Result<PathBuf> {
-        let compression = self.name.as_deref().map_or(Compression::None, compression_by_name);
-        let unnamed = write(snapshot, self.temp_dir(), compression)?;
-        let check = load(&unnamed, Some(snapshot.zxid))?;
-        ensure!(is_same(snapshot, &check), "{}: differs when read back", unnamed.display());
-        Ok(unnamed)
-    }
-}
-
-fn is_same(one: &TreeSnapshot, other: &TreeSnapshot) -> bool {
-    let sum = |snapshot: &TreeSnapshot| {
-        let tree = &snapshot.tree;
-        (snapshot.zxid, tree.digest(), tree.node_count(), tree.sessions().count())
-    };
-    sum(one) == sum(other) && one.partial == other.partial
-}
-
-fn compression_by_name(path: &Path) -> Compression {
-    let is = |compression: &Compression| {
-        let extension = compression.extension().trim_start_matches('.');
-        path.extension().is_some_and(|found| found == extension)
-    };
-    [Compression::Gzip, Compression::Snappy].into_iter().find(is).unwrap_or_default()
-}
-
 /// The number of nodes. The tree's own count includes the root twice, as ZooKeeper's does.
 pub(crate) fn node_count(tree: &Tree) -> usize {
     tree.node_count() - 1
@@ -296,7 +208,7 @@ pub(crate) fn write(
     snapshot: &TreeSnapshot,
     dir: &Path,
     compression: Compression,
-) -> Result<PathBuf> {
+) -> Result<CopiedSnapshot> {
     let (tree, zxid) = (&snapshot.tree, snapshot.zxid);
     let progress = Progress::new("writing", tree.node_count() as u64);
     let mut writer = SnapshotWriter::create(StdDisk, dir, zxid, compression)?;
@@ -319,11 +231,15 @@ pub(crate) fn write(
         }
     }
     let digest = SnapshotDigest { zxid, version: TxnDigest::VERSION, tree: tree.digest() };
-    Ok(writer.finish(Some(digest), Some(zxid))?.path)
+    let state = StateFingerprint {
+        zxid,
+        digest: tree.digest(),
+        nodes: node_count(tree),
+        sessions: walk.sessions.len(),
+        partial: snapshot.partial.clone(),
+    };
+    Ok(CopiedSnapshot { file: writer.finish(Some(digest), Some(zxid))?, state })
 }
 
 /// How many nodes are written between progress updates.
 const NODES_PER_STEP: usize = 4096;
-/// The prefix of temporary directories. Leftovers with this prefix are from unfinished backups, and
-/// can be removed.
-const UNFINISHED_PREFIX: &str = ".quorate-unfinished-";

@@ -6,25 +6,59 @@
 
 use crate::backup::snapshot::{TREE_CONFIG, TreeSnapshot};
 use anyhow::{Result, ensure};
+use base::{SessionId, Zxid};
 use std::collections::BTreeSet;
 use tree::{PartialBackupMarker, TreeBuilder};
-use wire::{ZnodeLifetime, validate_path};
+use wire::{NodeRecord, ZnodeLifetime, validate_path};
+
+/// The nodes that belong in the backup of a subtree.
+#[derive(Debug)]
+pub(crate) struct Subtree {
+    top: String,
+    /// The node under which the subtree's quotas are, if it has any.
+    quotas: Option<String>,
+}
+
+impl Subtree {
+    /// The subtree at `top` of the state after `zxid`, whose nodes `has_node` looks up.
+    ///
+    /// # Errors
+    /// If there is no such node.
+    pub(crate) fn new(
+        top: &str,
+        zxid: Zxid,
+        has_node: impl Fn(&str) -> Result<bool>,
+    ) -> Result<Subtree> {
+        ensure!(validate_path(top).is_ok(), "{top:?} is not a valid path");
+        if top == "/" {
+            return Ok(Subtree { top: top.to_owned(), quotas: None });
+        }
+        ensure!(has_node(top)?, "{top}: no such node in the state after {zxid}");
+        let quotas = format!("{QUOTA_ROOT}{top}");
+        let quotas = if has_node(&quotas)? { Some(quotas) } else { None };
+        Ok(Subtree { top: top.to_owned(), quotas })
+    }
+
+    pub(crate) fn includes(&self, path: &str) -> bool {
+        is_ancestor_or_in_subtree(path, &self.top)
+            || SERVERS_OWN.contains(&path)
+            || self.quotas.as_ref().is_some_and(|quotas| is_ancestor_or_in_subtree(path, quotas))
+    }
+
+    /// The session that a backup needs for this node.
+    pub(crate) fn owner(node: &NodeRecord<'_>) -> Option<SessionId> {
+        let kind = TREE_CONFIG.owners.kind(node.stat.ephemeral_owner);
+        if let ZnodeLifetime::Ephemeral(session) = kind { Some(session) } else { None }
+    }
+}
 
 /// Extracts the state of the subtree at `top`.
 ///
 /// # Errors
 /// If there is no such node.
 pub(crate) fn extract_subtree(snapshot: &TreeSnapshot, top: &str) -> Result<TreeSnapshot> {
-    ensure!(validate_path(top).is_ok(), "{top:?} is not a valid path");
     let TreeSnapshot { tree, zxid, is_exact, .. } = snapshot;
-    ensure!(tree.find(top).is_some(), "{top}: no such node in the state after {zxid}");
-    let quotas = format!("{QUOTA_ROOT}{}", if top == "/" { "" } else { top });
-    let has_quotas = tree.find(&quotas).is_some();
-    let is_wanted = |path: &str| {
-        is_ancestor_or_in_subtree(path, top)
-            || SERVERS_OWN.contains(&path)
-            || (has_quotas && is_ancestor_or_in_subtree(path, &quotas))
-    };
+    let subtree = Subtree::new(top, *zxid, |path| Ok(tree.find(path).is_some()))?;
     let mut builder = TreeBuilder::new(TREE_CONFIG);
     let mut walk = tree.begin_walk();
     for (id, list) in &walk.acls {
@@ -32,12 +66,8 @@ pub(crate) fn extract_subtree(snapshot: &TreeSnapshot, top: &str) -> Result<Tree
     }
     let (mut owners, mut outcome) = (BTreeSet::new(), Ok(()));
     while tree.walk_next(&mut walk, usize::MAX, &mut |node| {
-        if is_wanted(&node.path) && outcome.is_ok() {
-            if let ZnodeLifetime::Ephemeral(session) =
-                TREE_CONFIG.owners.kind(node.stat.ephemeral_owner)
-            {
-                owners.insert(session);
-            }
+        if subtree.includes(&node.path) && outcome.is_ok() {
+            owners.extend(Subtree::owner(&node));
             outcome = builder.node(&node);
         }
     }) {}
