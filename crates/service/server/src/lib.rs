@@ -65,6 +65,7 @@ pub use node::migration::{
 pub use node::{EngineKind, member_change};
 pub use peers::other_members::MemberProbeResults;
 pub use peers::{PeerConnection, PeerDialer};
+pub use process::container::{Container, ContainerRoom};
 pub use process::environment::{environment, file_descriptors};
 pub use process::failure::FatalErrorSignal;
 pub use process::memory::has_little_memory;

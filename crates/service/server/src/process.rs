@@ -2,6 +2,7 @@
 
 mod cgroup;
 pub(crate) mod clock;
+pub(crate) mod container;
 pub(crate) mod environment;
 pub(crate) mod failure;
 pub(crate) mod fairness;

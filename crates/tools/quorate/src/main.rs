@@ -22,6 +22,7 @@ mod init;
 mod laboratory;
 mod logging;
 mod manual;
+mod memory_watchdog;
 mod migrate;
 mod notify;
 #[cfg(not(feature = "demo"))]
@@ -122,6 +123,9 @@ fn run(command: Command) -> ExitCode {
     ) {
         pipes::exit_quietly_on_closed_pipe();
     }
+    if let Some(advice) = memory_advice(&command) {
+        memory_watchdog::start(advice);
+    }
     match command {
         #[cfg(feature = "demo")]
         Command::Demo(arguments) => demo_command::run(&arguments),
@@ -176,6 +180,22 @@ fn run(command: Command) -> ExitCode {
         Command::Completions(arguments) => manual::print_completions(&arguments),
         Command::Man(arguments) => manual::write_man_pages(&arguments),
     }
+}
+
+/// What to do if a command whose memory grows with the data does not fit in its container.
+fn memory_advice(command: &Command) -> Option<&'static str> {
+    if matches!(command, Command::Backup(_)) {
+        return Some(memory_watchdog::BACKUP_ADVICE);
+    }
+    let grows = matches!(
+        command,
+        Command::Restore(_)
+            | Command::Inspect(_)
+            | Command::Migrate(_)
+            | Command::Recover(_)
+            | Command::Shell(_)
+    );
+    if grows { Some(memory_watchdog::GENERAL_ADVICE) } else { None }
 }
 
 fn back_up(mut arguments: commands::backup::BackupArguments) -> ExitCode {

@@ -13,6 +13,7 @@ mod first_steps;
 mod groups;
 #[cfg(feature = "simulator")]
 mod laboratory;
+mod large_trees;
 mod output;
 mod scripts;
 mod shell;

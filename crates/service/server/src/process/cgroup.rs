@@ -45,7 +45,7 @@ fn directories(read: impl Fn(&Path) -> Option<String>) -> Vec<PathBuf> {
 
 /// The directories of the cgroup in this line of `/proc/self/cgroup` and of its ancestors, if it
 /// may have the memory controller.
-fn visible_directories(line: &str, mounts: &str) -> Vec<PathBuf> {
+pub(super) fn visible_directories(line: &str, mounts: &str) -> Vec<PathBuf> {
     let Some((controllers, group)) = line.split_once(':').and_then(|it| it.1.split_once(':'))
     else {
         return Vec::new();

@@ -266,6 +266,7 @@ fn faulty_client_steps() -> impl Iterator<Item = Step> {
 }
 
 fn container_steps() -> impl Iterator<Item = Step> {
+    let beside = "python3 interop/containers/beside_server.py \"$QUORATE_BIN\"";
     let check = "interop/containers/check \"$QUORATE_BIN\"";
     let catch_up = ["zab", "raft", "paxos", "totem"].map(|engine| {
         let line = format!("{check} catch-up --systems ZooKeeper,{engine}");
@@ -275,6 +276,7 @@ fn container_steps() -> impl Iterator<Item = Step> {
         step("containers-capacity", format!("{check} capacity")),
         step("containers-disk", format!("{check} disk")),
         step("containers-cgroup-v2", "interop/containers/cgroup-v2 \"$QUORATE_BIN\""),
+        step("containers-commands", beside),
     ];
     others.into_iter().chain(catch_up)
 }
