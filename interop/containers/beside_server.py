@@ -28,7 +28,7 @@ STREAMED = (
 REFUSED = (
     "backup --from-data {config} replayed",
     "backup --server 127.0.0.1:{port} read",
-    "restore plain --server 127.0.0.1:{port}",
+    "restore plain --server 127.0.0.1:{port} --path /tenant-000001",
     "restore plain --data-dir restored",
     "inspect verify {data}",
     "backup --local {config} {tmpfs}",

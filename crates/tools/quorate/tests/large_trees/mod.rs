@@ -77,7 +77,7 @@ fn children_that_exceed_a_reply_are_listed_and_deleted() {
 #[test]
 #[ignore = "slow"]
 fn a_million_children_are_listed_and_deleted() {
-    list_and_delete(1_000_000, "quorate.memoryBudget=400m");
+    list_and_delete(1_000_000, "quorate.maxReplyBytes=30m");
 }
 
 #[test]
