@@ -37,7 +37,7 @@ pub(super) fn unreclaimable_bytes(statistics: &str) -> u64 {
 }
 
 /// The directories of this process's cgroup and its ancestors, from the inside out.
-fn directories(read: impl Fn(&Path) -> Option<String>) -> Vec<PathBuf> {
+pub(super) fn directories(read: impl Fn(&Path) -> Option<String>) -> Vec<PathBuf> {
     let groups = read(Path::new("/proc/self/cgroup")).unwrap_or_default();
     let mounts = read(Path::new("/proc/self/mountinfo")).unwrap_or_default();
     groups.lines().flat_map(|line| visible_directories(line, &mounts)).collect()
@@ -45,7 +45,7 @@ fn directories(read: impl Fn(&Path) -> Option<String>) -> Vec<PathBuf> {
 
 /// The directories of the cgroup in this line of `/proc/self/cgroup` and of its ancestors, if it
 /// may have the memory controller.
-pub(super) fn visible_directories(line: &str, mounts: &str) -> Vec<PathBuf> {
+fn visible_directories(line: &str, mounts: &str) -> Vec<PathBuf> {
     let Some((controllers, group)) = line.split_once(':').and_then(|it| it.1.split_once(':'))
     else {
         return Vec::new();

@@ -3,7 +3,8 @@
 //! The page cache counts as free, because the kernel reclaims it before it kills a process. So does
 //! the swap space that the container may use. Files in a tmpfs count as used.
 
-use super::cgroup::{memory_limit, visible_directories};
+use super::cgroup::{directories, memory_limit, unreclaimable_bytes};
+use super::memory::read_file;
 use std::path::{Path, PathBuf};
 
 /// The cgroups that limit this process to less than the machine's memory.
@@ -29,10 +30,8 @@ impl Container {
     #[must_use]
     pub fn find() -> Option<Container> {
         let total = platform::machine_memory()?.total;
-        let lines = read_file(Path::new("/proc/self/cgroup"))?;
-        let mounts = read_file(Path::new("/proc/self/mountinfo")).unwrap_or_default();
         let mut groups = Vec::new();
-        for group in lines.lines().flat_map(|line| visible_directories(line, &mounts)) {
+        for group in directories(read_file) {
             if let Some(limit) = limit_of(&group)
                 && limit < total
             {
@@ -65,10 +64,9 @@ fn room_of(
     let stat = read(&group.join("memory.stat"))?;
     let number = |file: &str| read(&group.join(file))?.trim().parse::<u64>().ok();
     let sum = |keys: &[&str]| keys.iter().filter_map(|key| field(&stat, key)).sum::<u64>();
-    let (used, tmpfs, swap_allowed);
+    let (tmpfs, swap_allowed);
     if field(&stat, "total_rss").is_some() {
         tmpfs = sum(&["total_shmem"]);
-        used = sum(&["total_rss"]) + tmpfs;
         swap_allowed = if number("memory.swappiness") == Some(0) {
             0
         } else {
@@ -77,12 +75,12 @@ fn room_of(
         };
     } else {
         tmpfs = sum(&["shmem"]);
-        used = sum(&["anon", "sock", "kernel_stack", "pagetables", "slab_unreclaimable"]) + tmpfs;
         let swap_max = number("memory.swap.max").unwrap_or(u64::MAX);
         swap_allowed = swap_max.saturating_sub(number("memory.swap.current").unwrap_or(0));
     }
     let machine = read(Path::new("/proc/meminfo")).unwrap_or_default();
     let swap = swap_allowed.min(field(&machine, "SwapFree:").unwrap_or(0) << 10);
+    let used = unreclaimable_bytes(&stat);
     Some(ContainerRoom { free: (limit + swap).saturating_sub(used), limit, tmpfs })
 }
 
@@ -90,10 +88,6 @@ fn room_of(
 fn field(text: &str, key: &str) -> Option<u64> {
     let rest = text.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(' '))?;
     rest.split_whitespace().next()?.parse().ok()
-}
-
-fn read_file(path: &Path) -> Option<String> {
-    std::fs::read_to_string(path).ok()
 }
 
 #[cfg(test)]

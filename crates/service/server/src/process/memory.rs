@@ -149,7 +149,7 @@ impl OtherCharges {
     }
 }
 
-fn read_file(path: &Path) -> Option<String> {
+pub(super) fn read_file(path: &Path) -> Option<String> {
     std::fs::read_to_string(path).ok()
 }
 
