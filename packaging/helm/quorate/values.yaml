@@ -79,7 +79,7 @@ backup:
   keep: 7
   # The ordinal of the pod that provides the backups.
   pod: 0
-  # A backup needs about twice the memory of the tree.
+  # A backup needs a few MiB, whatever the size of the tree.
   resources: {}
 
 # Pod ordinals, such as [0, 1, 2]. If there are any, ALL servers stop, and an idle pod NAME-tools-N
