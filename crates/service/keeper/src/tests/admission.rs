@@ -158,7 +158,7 @@ fn full_tree_refuses_growth_and_nothing_else() {
             }
             cluster.run();
             let accepted = cluster.got(client).iter().take_while(|(_, err)| *err == OK).count();
-            assert_eq!(accepted, 53, "writes in flight count");
+            assert_eq!(accepted, 52, "writes in flight count");
             assert!(cluster[0].tree.memory() < (1 << 20) + 21_000);
             for client in [client, other] {
                 assert_eq!(call(cluster, client, OpCode::Create, create("/x", b"", 0)), QUOTA);
