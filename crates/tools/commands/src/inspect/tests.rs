@@ -329,6 +329,31 @@ fn a_good_directory_verifies_and_its_digests_are_compared() {
     assert!(out.contains("24 transactions on") && out.contains("21 digests compared"), "{out}");
 }
 
+/// Output that removes a file once the check has reached the log, as a running server may.
+struct RemovingOutput(PathBuf);
+
+impl std::io::Write for RemovingOutput {
+    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
+        if bytes.ends_with(b"log.1") {
+            fs::remove_file(&self.0).ok();
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> std::io::Result<()> {
+        Ok(())
+    }
+}
+
+#[test]
+fn a_snapshot_that_is_removed_during_the_check_is_no_damage() {
+    let dir = data_dir();
+    let cli = Cli::try_parse_from(["inspect", "verify", "--live", text(dir.path())]).unwrap();
+    let mut out = RemovingOutput(dir.path().join("version-2/snapshot.18"));
+    assert_eq!(run_with_output(&cli.arguments, &mut out).unwrap(), InspectionResult::Good);
+    assert!(!out.0.exists());
+}
+
 #[test]
 fn damage_is_found_wherever_it_is() {
     let inner = |dir: &tempfile::TempDir, name: &str| dir.path().join("version-2").join(name);

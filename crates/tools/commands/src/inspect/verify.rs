@@ -72,7 +72,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Inspecti
     };
     let mut verifier =
         Verifier { disk: InspectionDisk::read_only(), options, out, verdict: result };
-    let newest = verifier.verify_snapshots(&dir)?;
+    let mut newest = verifier.verify_snapshots(&dir)?;
     let has_journal = log_dir.is_dir() && !list_segments(&verifier.disk, &log_dir)?.is_empty();
     let is_readable = match (has_journal, &journalled) {
         (true, _) => verifier.verify_journal(&log_dir)?,
@@ -91,6 +91,10 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Inspecti
             true
         }
     };
+    // Reading a long log can take so long that a running server replaces an interim snapshot.
+    if newest.as_ref().is_some_and(|snapshot| !snapshot.path.exists()) {
+        newest = verifier.verify_snapshots(&dir)?;
+    }
     match newest {
         None => verifier
             .report_problem("no valid snapshot: a server will not start on this directory")?,
