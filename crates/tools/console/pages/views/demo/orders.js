@@ -2,10 +2,10 @@
 
 /** @import { DemoOrder } from "../../types.js" */
 /** @import { ComponentChildren } from "../../vendor/preact.js" */
-import { usePoll } from "../../core/poll.js";
+import { refresh, usePoll } from "../../core/poll.js";
 import { Card } from "../../kit/forms.js";
 import { table } from "../../kit/table.js";
-import { h } from "../../kit/view.js";
+import { h, useEffect } from "../../kit/view.js";
 import { note } from "../../parts/common.js";
 import { loaded } from "../../parts/loaded.js";
 import { stateBadge } from "../transactions/wording.js";
@@ -44,6 +44,8 @@ export function orderTable(orders, whereToRetry) {
 /** For the transaction view, which otherwise lists only what needs an operator. */
 export function DemoOrders() {
   const poll = usePoll("demo", {}, { everyMs: 1000 });
+  // The other cards poll less often, and would contradict this table for seconds.
+  useEffect(refresh, [poll.data?.orders.map(({ state }) => state).join()]);
   return h(
     Card,
     { title: "The demo's orders" },
