@@ -50,7 +50,7 @@ function Ring({ scene, size: { width, height } }) {
   const links = useMemo(() => blockedLinks(blocked ?? [], places), [blocked, places]);
   const space = new LabelSpace();
   const nodes = places.map((place, index) => member(scene, index, place, space, width));
-  const rings = drawRings(scene, places, space);
+  const rings = drawRings(scene, places, space, height);
   return h(
     "svg",
     { class: "drawing", viewBox: `0 0 ${width} ${height}`, role: "group", "aria-label": "Cluster" },

@@ -13,13 +13,16 @@ const TOKEN_FIELDS = ["ring", "seq", "aru", "retransmit"];
 /** A token is among this many of the last messages, or is lost. */
 const RECENT_MESSAGES = 200;
 const LINE = 13;
+/** The distance between the heights that are tried for the fields, and their clearance. */
+const STEP = 6;
 
 /**
  * @param {Scene} scene
  * @param {Place[]} places
  * @param {LabelSpace} space
+ * @param {number} bottom The height of the drawing.
  */
-export function drawRings(scene, places, space) {
+export function drawRings(scene, places, space, bottom) {
   const { track, cursor } = scene;
   const { members } = track.recording;
   const indexOf = (/** @type {string} */ id) => members.findIndex((each) => each.id === id);
@@ -36,19 +39,21 @@ export function drawRings(scene, places, space) {
     if (points.length < 2) return [];
     return {
       edges: ringEdges(points),
-      token: token(scene, ring, points, space),
+      token: token(scene, ring, points, space, bottom),
     };
   });
 }
 
 /**
- * The fields of the ring's token when it was last passed on, in the middle of the ring.
+ * The fields of the ring's token when it was last passed on, in the middle of the ring. If the ring
+ * is too small for that, they are at the nearest free height.
  * @param {Scene} scene
  * @param {string} ring
  * @param {Place[]} points
  * @param {LabelSpace} space
+ * @param {number} bottom
  */
-function token(scene, ring, points, space) {
+function token(scene, ring, points, space, bottom) {
   const { recording } = scene.track;
   const count = countUntil(recording.messages, scene.cursor, ({ sent }) => sent);
   const fieldsOf = (/** @type {{ content: number }} */ { content }) =>
@@ -65,11 +70,17 @@ function token(scene, ring, points, space) {
     isLost ? `Token to ${to} lost` : hasEnded ? `Token at ${to}` : `Token ${from} → ${to}`,
     ...TOKEN_FIELDS.map((name) => `${name}: ${fieldsOf(message)[name]}`),
   ];
-  const [x, y] = /** @type {const} */ (["x", "y"]).map(
+  const [x, middle] = /** @type {const} */ (["x", "y"]).map(
     (axis) => points.reduce((sum, point) => sum + point[axis], 0) / points.length,
   );
   const width = 8 + Math.max(...lines.map((text) => textWidth(text, 10.5)));
   const height = LINE * lines.length + 6;
+  const area = points[0].side ?? { top: 0, height: bottom };
+  const steps = Math.floor((area.height - height) / STEP);
+  const heights = Array.from({ length: steps }, (_, at) => area.top + height / 2 + STEP * at);
+  heights.sort((a, b) => Math.abs(a - middle) - Math.abs(b - middle));
+  const claim = (/** @type {number} */ y) => space.claim({ x, y, width, height: height + STEP });
+  const y = [middle, ...heights].find(claim) ?? middle;
   space.reserve({ x, y, width, height });
   return h(
     "g",
