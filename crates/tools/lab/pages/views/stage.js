@@ -28,7 +28,10 @@ export function Stage({ desk, side }) {
   // A violation brings up its proof, until the reader chooses another tab.
   const proof = track.verdicts().some((each) => violationAt(each, cursor)?.operations.length);
   const occasion = proof ? `proof of ${desk.verdict}` : "";
-  const [chosen, choose] = useState({ name: "", occasion: "" });
+  // A reader who leaves a lesson's layout keeps the view that its chapter has shown.
+  const inChapter = desk.run.playback.chapters[desk.player.chapter]?.panels.flat() ?? [];
+  const kept = tabs.find((each) => inChapter.includes(each));
+  const [chosen, choose] = useState({ name: kept ? TITLES[kept] : "", occasion: "" });
   const wanted = proof && chosen.occasion !== occasion ? TITLES.history : chosen.name;
   const tab = tabs.find((each) => TITLES[each] === wanted) ?? tabs.at(0);
   const onVerdict = (/** @type {string} */ name) => {
