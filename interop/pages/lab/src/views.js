@@ -141,6 +141,46 @@ export const viewTests = [
     },
   },
   {
+    name: "a reader who takes over keeps the chapter's table",
+    async body(reader) {
+      await reader.open(formatLink({ lesson: "paxos-two-phases" }));
+      await reader.button("Take over").click();
+      await reader.page.getByRole("tabpanel", { name: "State" }).waitFor();
+    },
+  },
+  {
+    name: "a lane names each outcome once, even at the end of a chapter",
+    options: { reducedMotion: "reduce" },
+    async body(reader) {
+      const lesson = "3pc-textbook-partition";
+      const { chapters, script } = await reader.lab.play({ lesson });
+      await reader.open(formatLink({ lesson, check: script.check }, chapters[3].end));
+      const outcomes = reader.page.locator(".space-time .label", { hasText: /^[✓✕] / });
+      assert.deepEqual(await outcomes.allTextContents(), ["✕ aborted", "✕ aborted", "✓ committed"]);
+    },
+  },
+  {
+    name: "in a narrow window, no member covers the token, and no title is cut off",
+    options: { viewport: { width: 683, height: 768 }, reducedMotion: "reduce" },
+    async body(reader) {
+      const { page } = reader;
+      await reader.open(formatLink({ lesson: "totem-token" }));
+      const token = await page.locator(".token rect").boundingBox();
+      for (const part of await page.locator(".cluster .member :is(.body, text)").all()) {
+        const own = await part.boundingBox();
+        assert(token && own);
+        const isBeside = own.x >= token.x + token.width || own.x + own.width <= token.x;
+        const isAboveOrBelow = own.y >= token.y + token.height || own.y + own.height <= token.y;
+        assert(isBeside || isAboveOrBelow, String(await part.textContent()));
+      }
+      await reader.open(formatLink({ lesson: "paxos-duel" }));
+      const hidden = await page
+        .locator(".bar h2")
+        .evaluateAll((titles) => titles.filter((it) => it.scrollWidth > it.clientWidth).length);
+      assert.equal(hidden, 0);
+    },
+  },
+  {
     name: "each znode is drawn as a child of its parent",
     async body(reader) {
       const { chapters, script } = await reader.lab.play({ lesson: "znodes" });

@@ -43,6 +43,7 @@ const COMMAND_GAP = 20;
  * @property {Lane[]} lanes
  * @property {number} start
  * @property {number} end
+ * @property {number} width
  * @property {number} height
  * @property {boolean} isWhole Whether it is for a file, and leaves out no message.
  * @property {(time: number) => number} xOf
@@ -95,6 +96,7 @@ export function drawSheet(scene, lanes, { zoom, left, width, height, isWhole = f
     lanes,
     start: axis.timeAt((left - LEAD) / zoom),
     end: axis.timeAt((left + width + LEAD / 2) / zoom),
+    width,
     height,
     isWhole,
     xOf: (time) => zoom * axis.positionOf(time) - left,
@@ -202,7 +204,7 @@ function drawTimes({ scene: { timeline }, start, end, height, xOf }, left) {
  * @param {Lane} lane
  */
 function drawLane(sheet, { member, y, phases }) {
-  const { scene, start, end, xOf } = sheet;
+  const { scene, start, end, width, xOf } = sheet;
   const { track } = scene;
   const base = h("line", { class: "grid", x1: xOf(start), x2: xOf(end), y1: y, y2: y });
   if (member < 0) return [base];
@@ -218,7 +220,10 @@ function drawLane(sheet, { member, y, phases }) {
     const isNamed = at >= start || start === scene.timeline.start || scene.fields !== null;
     if (kind === "server" && isNamed && x2 - x > 12 && until - at > COMMAND_GAP) {
       const text = describeRole(state);
-      sheet.label({ text, kind: `phase tone-${tone}`, at, x: x + 3, ys: [y - 9, y + 10] });
+      // A role that begins near the right edge of a chapter's window is named a little earlier.
+      const isInWindow = scene.fields !== null && x < width;
+      const left = isInWindow ? Math.min(x + 3, width - textWidth(text, 11) - 8) : x + 3;
+      sheet.label({ text, kind: `phase tone-${tone}`, at, x: left, ys: [y - 9, y + 10] });
     }
     const name = classes("band", kind, `tone-${tone}`, isPaused && "paused");
     return h("line", { class: name, x1, x2, y1: y, y2: y }, h("title", null, role));
@@ -295,6 +300,8 @@ function labelRequests({ scene: { track, cursor, highlights }, lanes, start, end
     const text = mark
       ? describeOperation(operation, cursor, mark.detail)
       : shorten(describeResult(operation), 30);
+    // A coordinator's lane already names the outcome, as its role.
+    if (text === describeRole(track.stateAt(client, at))) return;
     const x = xOf(at) - (outcome === "pending" ? -8 : textWidth(text, 11));
     label({ text, kind: `result ${outcome}`, at, x, ys: [y + 11, y - 10], key });
   });
