@@ -131,10 +131,19 @@ fn worst_cases_end_as_documented() {
 }
 
 #[test]
+fn all_votes_are_listed_before_the_coordinator_crashes() {
+    for protocol in ALL.map(Into::into).into_iter().chain([SimulatedProtocol::Textbook]) {
+        let text = describe_worst_cases(protocol);
+        let (before, _) = text.split_once("coordinator crashes\n").unwrap();
+        assert_eq!(before.matches("-> coordinator: yes").count(), 3, "{text}");
+    }
+}
+
+#[test]
 fn only_the_trace_of_the_worst_cases_has_the_raw_events() {
     for protocol in ALL {
         let text = describe_worst_cases(protocol);
-        assert!(!text.contains('#') && text.lines().count() < 70, "{text}");
+        assert!(!text.contains('#') && text.lines().count() < 80, "{text}");
         let trace = trace_worst_cases(protocol.into());
         assert!(trace.contains("coordinator sends #1 to database 1: PREPARE"), "{trace}");
     }

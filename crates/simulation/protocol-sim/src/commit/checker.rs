@@ -21,7 +21,8 @@ pub(super) fn check_atomic_commit(
     let outcomes: BTreeSet<Outcome> =
         finished.chain(answer).chain(recorded.then_some(Outcome::Commit)).collect();
     if outcomes.len() > 1 {
-        return Err(Violation::new("AC1", "some processes committed and others aborted"));
+        let what = "all processes must reach one outcome, but some committed and others aborted";
+        return Err(Violation::new("AC1", what));
     }
     let has_voted = |record: &Option<DurableRecord>| {
         matches!(
@@ -34,7 +35,8 @@ pub(super) fn check_atomic_commit(
         )
     };
     if outcomes.contains(&Outcome::Commit) && !participants.iter().all(has_voted) {
-        return Err(Violation::new("AC3", "committed although not all branches are prepared"));
+        let what = "all branches must be prepared before a commit, but some are not";
+        return Err(Violation::new("AC3", what));
     }
     Ok(())
 }

@@ -123,6 +123,12 @@ impl CommitSimulation {
         ])
     }
 
+    /// Whether every database's vote has reached the coordinator. Only a traced run records that.
+    pub(super) fn have_all_votes_arrived(&self) -> bool {
+        let has_arrived = |id| self.traced_votes.get(id).is_some_and(|vote| vote.has_arrived);
+        self.participants().iter().all(has_arrived)
+    }
+
     /// Remembers the vote, if the event is the arrival of one.
     fn remember_vote(&mut self, event: &CommitSimEvent, has_arrived: bool) {
         if let CommitSimEvent::Arrives { from, message: Message::Vote(is_yes), .. } = event {

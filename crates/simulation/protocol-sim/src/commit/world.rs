@@ -454,7 +454,7 @@ impl CommitSimulation {
             && let Err(breach) =
                 check_atomic_commit(&participants, record(&COORDINATOR), self.reported_outcome)
         {
-            self.trace_line(|| format!("violated: {breach}"));
+            self.trace_line(|| format!("violated the invariant {breach}"));
             self.violation = Some(breach);
         }
     }

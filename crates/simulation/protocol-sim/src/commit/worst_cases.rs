@@ -28,7 +28,8 @@ fn report_worst_cases(
     select_lines: fn(&mut Trace) -> Vec<String>,
 ) -> String {
     let mut paragraphs = vec![format!(
-        "{}\nOne transaction runs across three databases. Times are in milliseconds.",
+        "{}\nOne transaction runs across three databases. Times are in milliseconds.\n\
+         An arrow marks the arrival of a message, whose sender may have crashed in the meantime.",
         introduce_protocol(protocol)
     )];
     for WorstCase { title, inject } in WORST_CASES {
@@ -85,10 +86,7 @@ fn name_by_index(index: usize) -> String {
 }
 
 fn crash_coordinator(simulation: &mut CommitSimulation) {
-    let all = simulation.participants().to_vec();
-    run_until(simulation, |simulation| {
-        all.iter().all(|id| simulation.participant_stage(*id) == Some(ParticipantStage::Prepared))
-    });
+    run_until(simulation, CommitSimulation::have_all_votes_arrived);
     simulation.crash(COORDINATOR);
     simulation.run(REACTION_TIME);
 }
