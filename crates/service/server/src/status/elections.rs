@@ -34,7 +34,8 @@ impl ElectionHistory {
         } else if let Event::LeaderLost { leader, reason } = event {
             self.record_interruption(format!("lost leader {}: {reason}", leader.0), now);
         } else if let Event::SteppedDown { reason, .. } = event {
-            self.record_interruption(format!("left the epoch: {reason}"), now);
+            // The member need not be at fault: with Totem, all survivors of a failure step down.
+            self.record_interruption(format!("reported that the epoch ended: {reason}"), now);
         } else if let Event::Notice(OperatorNotice::Diverged { .. }) = event {
             self.interruption = Some((now, "has a tree that differs from the others".to_owned()));
         } else if let Event::ElectionStalled { missing, .. } = event {
