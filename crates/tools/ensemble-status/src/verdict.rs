@@ -262,7 +262,9 @@ fn summarize_without_leader(members: &[Member], status: &QuorumStatus) -> (Healt
         return (Health::Unknown, "Unknown: the polled members have no leader".to_owned());
     }
     let all = members.len();
-    (Health::Down, format!("No quorum: {running} of {all} members respond, and none has a leader"))
+    let lack =
+        if status.is_totem() { "none is in a ring that commits" } else { "none has a leader" };
+    (Health::Down, format!("No quorum: {running} of {all} members respond, and {lack}"))
 }
 
 fn count_roles(members: &[Member], roles: &[Role]) -> usize {

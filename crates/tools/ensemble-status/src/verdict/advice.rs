@@ -4,7 +4,6 @@ use super::election::{RemainingVoters, filter_ids};
 use super::links::LinkState;
 use super::{HealthAssessment, join_list};
 use crate::Role;
-use broadcast::EngineKind;
 use std::collections::BTreeSet;
 
 /// Whether one member may stop.
@@ -86,7 +85,7 @@ impl HealthAssessment {
             may_be_up: &may_be_up,
         };
         if worst_case.can_commit() {
-            let leads = id.is_some() && id == roster.leader;
+            let leads = id.is_some() && id == roster.leader && !roster.is_totem();
             let result = if leads { "and elect a new leader" } else { "which is a quorum" };
             return StopAdvice::yes(format!("{remain}, {result}."));
         }
@@ -105,7 +104,7 @@ impl HealthAssessment {
 
     /// The leader, if it keeps leading when only the members in `ready` remain.
     fn remaining_leader(&self, ready: &BTreeSet<i64>) -> Option<i64> {
-        if self.roster.engine == Some(EngineKind::Totem) {
+        if self.roster.is_totem() {
             return None; // the members form a new ring whenever one of them leaves
         }
         self.roster.leader.filter(|leader| ready.contains(leader))

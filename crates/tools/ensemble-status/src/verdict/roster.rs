@@ -83,6 +83,10 @@ impl QuorumStatus {
         self.engine == Some(EngineKind::Zab)
     }
 
+    pub(super) fn is_totem(&self) -> bool {
+        self.engine == Some(EngineKind::Totem)
+    }
+
     /// The voters; empty if they are unknown.
     pub(super) fn voters(&self) -> BTreeSet<i64> {
         self.membership.iter().flat_map(Membership::voters).collect()

@@ -78,8 +78,10 @@ fn an_outage_is_that_of_the_ensemble_and_not_of_an_absent_member() {
 fn a_totem_member_looks_for_no_leader() {
     let engine = Some("totem".to_owned());
     let status = MemberStatus { engine, phase: Some("looking".to_owned()), ..member(1, "", 3) };
-    let problems = super::overview(&polled([Some(status)]), 0).problems;
+    let problems = super::overview(&polled([Some(status.clone())]), 0).problems;
     assert_eq!(problems, ["Member 1 has no quorum: it is forming a ring"]);
+    let summary = super::overview(&polled([Some(status), None, None]), 0).summary;
+    assert_eq!(summary, "No quorum: 1 of 3 members respond, and none is in a ring that commits");
 }
 
 #[test]

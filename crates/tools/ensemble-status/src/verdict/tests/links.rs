@@ -58,6 +58,14 @@ fn the_leader_must_not_stop_while_its_two_followers_are_cut_off_from_each_other(
     .assert_eq(&reason(statuses("zab", 3, &[(3, 2)]), 1));
 }
 
+#[test]
+fn only_an_engine_with_a_leader_elects_a_new_one() {
+    for engine in ENGINES {
+        let reason = reason(statuses(engine, 3, &[]), 1);
+        assert_eq!(reason.contains("elect a new leader"), engine != "totem", "{engine}: {reason}");
+    }
+}
+
 /// Compares with an enumeration of all subsets, for each of the 1,024 networks of five voters.
 #[test]
 fn every_network_of_five_gets_the_answer_of_an_exhaustive_search() {
