@@ -17,7 +17,9 @@ pub struct Config {
     /// delay other traffic on the same connection; smaller ones need more round trips.
     pub exchange_max_bytes: usize,
     /// How long a peer's state hash must differ from this agent's before anti-entropy starts.
-    /// Rumours normally resolve the difference sooner.
+    /// Rumours normally resolve the difference sooner. After a burst of rounds, an agent also
+    /// starts only one round in this time, unless it is starting or leaving, or a peer has
+    /// returned.
     pub settle_time: Duration,
     /// The maximum startup time. After this time the agent treats its state as complete, even if it
     /// could not synchronize with any peer.

@@ -24,6 +24,10 @@ pub(super) struct AntiEntropyState {
     /// Peers whose last hash differed from ours.
     peers: BTreeMap<Arc<str>, PeerSyncSchedule>,
     running: BTreeMap<CallId, AntiEntropyRound>,
+    /// A leaky bucket for the rounds with all peers: each moves this time one settle time further
+    /// into the future. While records keep changing, the hash of every peer differs from ours. With
+    /// only a schedule per peer, the rounds would grow with the square of the cluster size.
+    drained_at: Time,
     calls: u64,
     rng: Rng,
 }
@@ -36,6 +40,8 @@ struct PeerSyncSchedule {
     next: Time,
     /// Consecutive rounds that changed nothing.
     idle_rounds: u32,
+    /// Whether the peer has returned from an absence, and no round with it has started since.
+    has_returned: bool,
 }
 
 /// One anti-entropy round, which takes several requests.
@@ -67,9 +73,21 @@ struct PeerOwnerVersion {
     version: u64,
 }
 
+impl PeerSyncSchedule {
+    fn new(now: Time, wait: Duration) -> PeerSyncSchedule {
+        PeerSyncSchedule { since: now, next: now + wait, idle_rounds: 0, has_returned: false }
+    }
+}
+
 impl AntiEntropyState {
     pub(super) fn new(rng: Rng) -> AntiEntropyState {
-        AntiEntropyState { peers: BTreeMap::new(), running: BTreeMap::new(), calls: 0, rng }
+        AntiEntropyState {
+            peers: BTreeMap::new(),
+            running: BTreeMap::new(),
+            drained_at: Time::ZERO,
+            calls: 0,
+            rng,
+        }
     }
 
     /// Drops a peer that has failed or left.
@@ -80,7 +98,8 @@ impl AntiEntropyState {
     /// Records that an absent peer has returned. Both sides have missed rumours, so the first hash
     /// mismatch starts a round.
     pub(super) fn mark_peer_returned(&mut self, now: Time, name: &str) {
-        self.peers.insert(name.into(), PeerSyncSchedule { since: now, next: now, idle_rounds: 0 });
+        let schedule = PeerSyncSchedule::new(now, Duration::ZERO);
+        self.peers.insert(name.into(), PeerSyncSchedule { has_returned: true, ..schedule });
     }
 
     fn send_request(
@@ -119,14 +138,15 @@ impl Replica {
             // Jitter: many agents may miss the same rumour, and should not all ask at once.
             let jitter = settle / JITTER_STEPS * comparing.rng.below(JITTER_STEPS.into()) as u32;
             let wait = if self.is_partial { Duration::ZERO } else { settle + jitter };
-            comparing.peers.insert(
-                name.into(),
-                PeerSyncSchedule { since: now, next: now + wait, idle_rounds: 0 },
-            );
+            comparing.peers.insert(name.into(), PeerSyncSchedule::new(now, wait));
         }
         let Some(peer) = comparing.peers.get_mut(name) else { return };
         let mut running = comparing.running.values();
-        if (peer.next <= now || self.is_handing_over || self.lacks_catalog)
+        let is_urgent = self.is_partial || peer.has_returned;
+        let full = now + settle * ROUNDS_BURST_MAX;
+        let drained_at = comparing.drained_at.max(now) + settle;
+        let is_due = peer.next <= now && (is_urgent || drained_at <= full);
+        if (is_due || self.is_handing_over || self.lacks_catalog)
             && running.len() < COMPARISONS_MAX
             && running.all(|other| &*other.peer != name)
         {
@@ -137,6 +157,8 @@ impl Replica {
             if is_thorough {
                 peer.since = now;
             }
+            peer.has_returned = false;
+            comparing.drained_at = drained_at.min(full);
             self.request_differences(name.into(), is_thorough, out);
         }
     }
@@ -425,6 +447,9 @@ impl PeerOwnerVersion {
 
 /// Maximum number of concurrent rounds. With more than one, a slow peer cannot block all others.
 const COMPARISONS_MAX: usize = 2;
+/// How many rounds may start in quick succession. The first peers that an agent asks may have lost
+/// the same rumour, so a repair can take several.
+const ROUNDS_BURST_MAX: u32 = 8;
 /// Maximum number of owners per request. With 20-byte names they take 40 KiB.
 const WANTS_MAX: usize = 1000;
 /// How many times the backoff doubles after rounds that change nothing. With the default settings,

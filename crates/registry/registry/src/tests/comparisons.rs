@@ -40,6 +40,29 @@ fn a_peer_that_is_back_is_asked_at_the_first_difference() {
 }
 
 #[test]
+fn rounds_are_limited_however_many_peers_differ() {
+    let mut network = Network::new(20, 13);
+    network.converge(REPAIR);
+    network.run(MINUTE);
+    let report_mismatch = |network: &mut Network, peer: usize| {
+        network.give(0, crate::Input::PeerHash { name: name(peer), hash: 1 });
+    };
+    let before = network.asked.1;
+    for _ in 0..100 {
+        network.run(SECOND / 10);
+        (1..20).for_each(|peer| report_mismatch(&mut network, peer));
+    }
+    let rounds = network.asked.1 - before;
+    assert!((9..=17).contains(&rounds), "a burst and one per second, not {rounds}");
+    network.run(SECOND / 10);
+    let before = network.asked.1;
+    network.tell(0, 5, MembershipState::Failed);
+    network.tell(0, 5, MembershipState::Alive);
+    report_mismatch(&mut network, 5);
+    assert_eq!(network.asked.1, before + 1, "a peer that has returned does not wait");
+}
+
+#[test]
 fn idle_cluster_sends_no_requests() {
     let mut network = Network::new(5, 2);
     network.register(3, &[instance("agent-3", "web", "web")]);
