@@ -71,7 +71,8 @@ impl Swim {
             host_state_hash: self.host_state_hash,
             relay: target,
         };
-        let mut bytes = wire::encode(&header);
+        let mut bytes = Vec::with_capacity(DATAGRAM_BUDGET);
+        wire::encode_into(&header, &mut bytes);
         bytes.extend_from_slice(updates);
         let digits = (self.live_member_count() as u64).checked_ilog10().unwrap_or(0) + 1;
         self.queue.fill_datagram(
@@ -119,6 +120,10 @@ impl Swim {
                 GossipUpdate::Claim(claim) => self.handle_claim(now, claim, out),
                 GossipUpdate::Rumour(rumour) => self.receive_rumour(now, rumour, out),
             }
+        }
+        // Waking up for the relay timer would cost about as much as receiving another datagram.
+        if self.held.fills_datagram() && self.held.relayed_at + self.config.batch <= now {
+            self.relay_held_rumours(now, out);
         }
         let back = Recipient { short: header.from, address: from };
         match DatagramKind::from_number(header.kind) {
@@ -184,9 +189,14 @@ impl Swim {
 
     /// Sends each batch of held rumours whole to a few members, so that the successor gets all.
     pub(crate) fn relay_held_rumours(&mut self, now: Time, out: &mut Vec<Output>) {
+        self.timers.clear(Timer::Relay);
+        self.held.relayed_at = now;
         for _ in 0..BATCHES_MAX {
             let batch = self.held.take_batch();
-            let bytes: Vec<u8> = batch.iter().flat_map(|it| &it.bytes).copied().collect();
+            let mut bytes = Vec::with_capacity(DATAGRAM_BUDGET);
+            for update in &batch {
+                bytes.extend_from_slice(&update.bytes);
+            }
             for to in self.gossip_targets(self.config.fanout, 0) {
                 self.send_encoded(to, (DatagramKind::Gossip, 0, None), &bytes, out);
             }
@@ -251,18 +261,23 @@ impl Swim {
 }
 
 fn encode_update(update: &GossipUpdate) -> EncodedUpdate {
-    let (subject, version) = match update {
+    let (subject, version, payload) = match update {
         GossipUpdate::Claim(claim) => {
-            (UpdateSubject::Member(claim.record.id()), claim.record.version())
+            (UpdateSubject::Member(claim.record.id()), claim.record.version(), &claim.record.meta)
         }
         GossipUpdate::Rumour(rumour) => (
             UpdateSubject::Rumour(rumour.origin, rumour.subject),
             (rumour.generation, rumour.number),
+            &rumour.bytes,
         ),
     };
-    EncodedUpdate { subject, version, bytes: wire::encode(update) }
+    let mut bytes = Vec::with_capacity(UPDATE_OVERHEAD + payload.len());
+    wire::encode_into(update, &mut bytes);
+    EncodedUpdate { subject, version, bytes }
 }
 
+/// The usual size of an update without its payload, in bytes.
+const UPDATE_OVERHEAD: usize = 48;
 /// How many batches of held rumours are sent at once. More could overflow the successor's socket.
 const BATCHES_MAX: usize = 4;
 /// If the queue is this long, relayed rumours are not retransmitted. Their turn would come only

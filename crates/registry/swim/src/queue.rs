@@ -108,11 +108,13 @@ impl GossipQueue {
             }
         }
         for subject in taken {
-            let mut update = self.items.remove(&subject).expect("it was just there");
+            let update = self.items.get_mut(&subject).expect("it was just there");
             self.order.remove(&(update.send_order, subject));
             update.send_order.0 += 1;
             if update.send_order.0 < sent_max {
-                self.insert_item(subject, update);
+                self.order.insert((update.send_order, subject));
+            } else {
+                self.items.remove(&subject);
             }
         }
     }

@@ -18,6 +18,8 @@ pub(crate) struct HeldRumours {
     bytes: usize,
     /// A leaky bucket: each rumour moves this time one interval further into the future.
     drained_at: Time,
+    /// When rumours were last relayed.
+    pub(crate) relayed_at: Time,
 }
 
 impl HeldRumours {

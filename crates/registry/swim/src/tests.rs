@@ -13,7 +13,7 @@
 //! | slow members; partitions; flapping and churn | simulator |
 //! | a clock jump | `pings` |
 //! | confirmations | `suspicion::tests` |
-//! | too many updates | `queue::tests` |
+//! | too many updates | `queue::tests`, `relay` |
 //! | messages from other versions | `bytes` |
 //! | malformed datagrams | `bytes`, the fuzz target `gossip_member` |
 //! | every member is probed in turn | `table` |
@@ -21,6 +21,7 @@
 mod bytes;
 mod claims;
 mod pings;
+mod relay;
 mod table;
 
 use crate::id::MemberId;

@@ -173,6 +173,11 @@ pub(crate) fn encode<T: Encode<()>>(value: &T) -> Vec<u8> {
     minicbor::to_vec(value).expect("memory takes all bytes")
 }
 
+/// Appends an encoded message to `bytes`.
+pub(crate) fn encode_into<T: Encode<()>>(value: &T, bytes: &mut Vec<u8>) {
+    minicbor::encode(value, bytes).expect("memory takes all bytes");
+}
+
 /// Decodes a datagram. Returns `None` if it has no valid header; malformed and unknown updates are
 /// skipped.
 pub(crate) fn decode_datagram(bytes: &[u8]) -> Option<(DatagramHeader, Vec<GossipUpdate>)> {
