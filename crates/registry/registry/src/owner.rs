@@ -113,6 +113,11 @@ impl OwnerRecords {
             return; // Stale rumour: it could restore records whose tombstones were collected.
         }
         self.apply_newer_items(&rumour.items, changes);
+        if self.summary.is_none() && self.is_next_in_order(rumour) {
+            // This is the usual case, and it needs no scan of all the owner's records.
+            self.version = self.version.max(rumour.summary.highest_version());
+            return;
+        }
         let older = self
             .summary
             .take()
@@ -223,17 +228,23 @@ impl OwnerRecords {
         }
     }
 
+    /// Whether a rumour carries every record that its owner has written since `version`.
+    fn is_next_in_order(&self, rumour: &RecordsRumour<'_>) -> bool {
+        let needed = rumour.summary.live.iter().copied().filter(|version| *version > self.version);
+        let carried = rumour.items.iter().map(|record| record.version);
+        rumour.summary.floor <= self.version && needed.eq(carried)
+    }
+
     /// Applies the items that are newer than the stored records.
     fn apply_newer_items(&mut self, records: &[WireRecord<'_>], changes: &mut Vec<KeyChange>) {
         for record in records.iter().filter(|record| record.version > self.version) {
-            let known = self.records.get(record.key);
+            let (key, known) = self.records.get_key_value(record.key).unzip();
             if known.is_some_and(|known| known.version >= record.version) {
                 continue;
             }
             let was_there = known.is_some_and(|known| known.value.is_some());
             let value: Option<EncodedKeyOrValue> = record.value.map(EncodedKeyOrValue::from);
-            let key = self.records.get_key_value(record.key).map(|(key, _)| Arc::clone(key));
-            let key = key.unwrap_or_else(|| EncodedKeyOrValue::from(record.key));
+            let key = key.cloned().unwrap_or_else(|| EncodedKeyOrValue::from(record.key));
             match &value {
                 Some(value) => {
                     let what =

@@ -58,11 +58,7 @@ impl ServiceDirectory {
             return;
         }
         let Some(value) = claim.decode() else { return };
-        if !self.hosts.contains_key(key.node()) {
-            self.hosts.insert(key.node().into(), IndexedHost::default());
-        }
-        let (name, _) = self.hosts.get_key_value(key.node()).expect("it has just been made");
-        let name = Arc::clone(name);
+        let name = self.find_or_add_host(key.node());
         match (key, value) {
             (RecordKey::Node(_), RecordValue::Node(_)) => {
                 let host = self.hosts.get_mut(&name).expect("it is there");
@@ -82,6 +78,16 @@ impl ServiceDirectory {
             }
             (RecordKey::Node(_) | RecordKey::Service(..) | RecordKey::Check(..), _) => {}
         }
+    }
+
+    /// Returns the shared copy of a host's name.
+    fn find_or_add_host(&mut self, name: &str) -> Arc<str> {
+        if let Some((name, _)) = self.hosts.get_key_value(name) {
+            return Arc::clone(name);
+        }
+        let name: Arc<str> = name.into();
+        self.hosts.insert(Arc::clone(&name), IndexedHost::default());
+        name
     }
 
     fn install_instance(
