@@ -7,6 +7,7 @@
 
 use crate::core::CommonMemberState;
 use crate::engine::{Raft, Role};
+use crate::follower::Follower;
 use crate::frames::Message;
 use base::{Lsn, NodeId, Time};
 use broadcast::{LinkId, Output};
@@ -135,7 +136,11 @@ impl Raft {
             return self.core.links.send(link, &message, after, out);
         }
         if request.term > self.core.term {
-            self.become_follower_in_term(request.term, now, out);
+            if self.would_vote(from, link, request) {
+                self.become_follower_in_term(request.term, now, out);
+            } else {
+                self.follow_refused_term(request.term, now, out);
+            }
         }
         let is_free = match self.core.vote {
             Some(vote) => vote == from,
@@ -148,6 +153,17 @@ impl Raft {
             self.core.reset_election_timer(now);
         }
         self.send_vote_response(link, false, grants, out);
+    }
+
+    /// Like [`Raft::become_follower_in_term`], but lets a running election timer expire as planned.
+    /// Otherwise candidates that cannot win could postpone, term after term, the one that can.
+    fn follow_refused_term(&mut self, term: u64, now: Time, out: &mut Vec<Output>) {
+        if let Role::Leader(_) = &self.role {
+            return self.become_follower_in_term(term, now, out);
+        }
+        self.enter_later_term(term, out);
+        self.core.service.reset(out);
+        self.role = Role::Follower(Follower::default());
     }
 
     fn send_vote_response(

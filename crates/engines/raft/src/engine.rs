@@ -157,6 +157,12 @@ impl Raft {
 
     /// Becomes a follower without a leader, in a later term.
     pub(crate) fn become_follower_in_term(&mut self, term: u64, now: Time, out: &mut Vec<Output>) {
+        self.enter_later_term(term, out);
+        self.become_follower(now, out);
+    }
+
+    /// Reports the end of the current term, and begins `term`.
+    pub(crate) fn enter_later_term(&mut self, term: u64, out: &mut Vec<Output>) {
         let reason = format!("term {term} has begun");
         if let Role::Leader(_) = &self.role {
             emit(Event::SteppedDown { epoch: self.core.term.cast_signed(), reason }, out);
@@ -164,7 +170,6 @@ impl Raft {
             self.core.service.report_leader_lost(reason, out);
         }
         self.core.enter_term(term, out);
-        self.become_follower(now, out);
     }
 
     /// Appends received bytes to the connection's buffer, and handles every message that is now

@@ -86,6 +86,22 @@ fn scenario_5_a_vote_is_given_once_in_a_term() {
 }
 
 #[test]
+fn refused_candidates_do_not_postpone_an_election() {
+    let (mut cluster, link) = follower();
+    let log = vec![super::entry(1, 1)];
+    cluster.send_as_fake_peer(2, link, &append(1, (0, 0), 0, log));
+    cluster.expire_election_timeout(1);
+    let mut campaigns = 0;
+    for term in 2..20 {
+        cluster.send_as_fake_peer(2, link, &vote(term, (0, 0), false));
+        assert_eq!((cluster.status(1).term, cluster.status(1).role), (term, Role::Follower));
+        cluster.advance_time(ms(300));
+        campaigns += u32::from(cluster.status(1).role == Role::PreCandidate);
+    }
+    assert!(campaigns >= 2, "{campaigns} campaigns in five election timeouts");
+}
+
+#[test]
 fn scenario_6_a_prevote_changes_nothing() {
     let (mut cluster, link) = follower();
     cluster.send_as_fake_peer(2, link, &vote(5, (0, 0), true));
