@@ -43,6 +43,20 @@ impl ExpectedHost {
     }
 }
 
+/// Checks that the certificate which a peer has shown in the handshake is valid for this name.
+///
+/// # Errors
+/// If it is not, or the peer has shown none.
+pub fn require_peer_name(connection: &rustls::CommonState, name: &str) -> std::io::Result<()> {
+    let host = ExpectedHost { address: None, name: Some(name.to_owned()) };
+    let shown = connection.peer_certificates().and_then(<[_]>::first);
+    if shown.is_some_and(|certificate| host.verify_certificate(certificate).is_ok()) {
+        return Ok(());
+    }
+    let text = format!("the peer has no certificate for the name {name}");
+    Err(std::io::Error::new(std::io::ErrorKind::InvalidData, text))
+}
+
 /// The reverse DNS name of an address, if that name resolves back to the address.
 pub(crate) async fn verified_reverse_name(address: IpAddr) -> Option<String> {
     let look_up = move || confirm_name(dns_lookup::lookup_addr(&address).ok()?, address);

@@ -35,6 +35,7 @@ pub use error::Error;
 pub use expiry::CertificateExpiry;
 #[doc(hidden)]
 pub use fuzzing::fuzz_certificate_chain;
+pub use host_verification::require_peer_name;
 pub use java_config::tls::{
     ClientAuth, KeyOrTrustStore, Options, PasswordSource, RevocationCheckMode, StoreFormat, Version,
 };

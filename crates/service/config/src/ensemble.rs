@@ -26,7 +26,7 @@ use wire::quorum::{Membership, MembershipRules, PeerType, ServerSpec};
 use crate::directories::{self, InspectDirectoryFn};
 use crate::dynamic;
 use crate::error::Error;
-use crate::model::{ConfigFilePaths, EnsembleConfig};
+use crate::model::{ConfigFilePaths, EngineSettings, EnsembleConfig};
 use crate::properties;
 use crate::settings::{RawSetting, ResolvedSettings};
 
@@ -131,6 +131,7 @@ pub(crate) fn read_ensemble(
         local_sessions: settings.bool("localSessionsEnabled"),
         local_sessions_upgrade: settings.bool("localSessionsUpgradingEnabled"),
         leader_serves: settings.bool("leaderServes"),
+        hosts_file: read_hosts_file_path(settings, &engine),
         oracle: settings.text("oraclePath").map(PathBuf::from),
         force_snapshot: settings.bool("forceSnapshotSync"),
         log_per_snapshot: snapshot_size_factor(settings),
@@ -143,6 +144,14 @@ pub(crate) fn read_ensemble(
         engine,
     };
     (clients, Some(ensemble))
+}
+
+/// The file has one port for each member, but ZAB needs two.
+fn read_hosts_file_path(settings: &ResolvedSettings, engine: &EngineSettings) -> Option<PathBuf> {
+    if engine.kind == EngineKind::Zab {
+        return None;
+    }
+    settings.text("quorate.hostsFile").map(PathBuf::from)
 }
 
 /// Reads `snapshotSizeFactor`. As in ZooKeeper, a value above 1 is replaced by the default.

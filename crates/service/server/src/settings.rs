@@ -207,6 +207,7 @@ impl Settings {
             udp: udp::options(ensemble)?,
             queue: self.send_queue_limits(),
             dialer: self.dialer.clone(),
+            hosts_file: ensemble.hosts_file.clone(),
         })
     }
 

@@ -35,6 +35,7 @@ pub(super) fn build_tls(
             (true, false) => QuorumTlsMode::Tls,
         },
         servers,
+        member_name: settings.text("quorate.memberCertificateName"),
     }
 }
 

@@ -17,7 +17,7 @@ pub(super) fn build_engine(
     let capabilities = kind.capabilities();
     let has_journal = capabilities.store == LogFormat::Journal;
     let own = [
-        (has_journal, &["quorate.cluster", "quorate.join"][..]),
+        (has_journal, &["quorate.cluster", "quorate.hostsFile", "quorate.join"][..]),
         (capabilities.has_leases, &["quorate.leaseDriftPercent"]),
         (capabilities.has_choice, &[WRITE_QUORUM, "quorate.paxos.priority"]),
         (capabilities.has_datagrams, udp::KEYS),

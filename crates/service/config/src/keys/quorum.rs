@@ -33,6 +33,12 @@ pub(super) const ROWS: &[KeyDefinition] = keys! {
     Own "quorate.cluster" Text, Is("quorate"), Honoured,
         "Cluster name; except with ZAB, members and data of another cluster are refused; an \
          extension";
+    Own "quorate.hostsFile" Text, Unset, Honoured,
+        "File with a line `HOST IP:PORT` for each member, which replaces DNS and the port in the \
+         server line; not for ZAB or UDP; an extension";
+    Own "quorate.memberCertificateName" Text, Unset, Honoured,
+        "With TLS between members: a DNS name that every member's certificate must have; an \
+         extension";
     Own "quorate.join" StrictBool, Is("false"), Honoured,
         "Not with ZAB: this server stays out of the ensemble until reconfig adds it; an extension";
     Own "quorate.leaseDriftPercent" int_at_least(0, Count), Unset, Honoured,

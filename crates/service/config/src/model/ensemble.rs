@@ -31,6 +31,9 @@ pub struct EnsembleConfig {
     /// server's line (`quorumListenOnAllIPs`). Use it if peers reach the machine through an address
     /// that the machine does not have itself.
     pub listen_on_all_addresses: bool,
+    /// The file that has the members' addresses, in place of DNS (`quorate.hostsFile`). The
+    /// registry's servers keep it up to date from gossip.
+    pub hosts_file: Option<PathBuf>,
     /// Whether observers persist their state (`syncEnabled`, `observer.syncEnabled`). Otherwise
     /// they fetch it from the ensemble at each start, and write only configurations to disk.
     pub observers_keep: bool,

@@ -23,6 +23,8 @@ pub struct TlsConfig {
     pub between_servers: QuorumTlsMode,
     /// The certificates for connections between servers, and for the admin port (`ssl.quorum.*`).
     pub servers: TlsEndpointConfig,
+    /// A name that every member's certificate must have (`quorate.memberCertificateName`).
+    pub member_name: Option<String>,
 }
 
 /// Whether connections between members use TLS. The variants are the steps for migrating a running

@@ -55,7 +55,7 @@ fn is_of_ensembles(key: &KeyDefinition) -> bool {
 /// The base file for testing a sample, including any other keys that the key needs to take effect.
 fn base(key: &KeyDefinition, line: &str) -> Vec<u8> {
     let needs = match key.name {
-        "quorate.cluster" | "quorate.join" | "quorate.leaseDriftPercent" => {
+        "quorate.cluster" | "quorate.hostsFile" | "quorate.join" | "quorate.leaseDriftPercent" => {
             &format!("engine=raft\n{SERVERS}")
         }
         name if name.starts_with("quorate.paxos.") => &format!("engine=paxos\n{SERVERS}"),

@@ -45,6 +45,8 @@ pub(crate) struct PeerSettings {
     pub(crate) udp: Option<datagrams::Options>,
     pub(crate) queue: SendQueueLimits,
     pub(crate) dialer: Option<Arc<dyn PeerDialer>>,
+    /// The file that has the members' addresses, in place of DNS.
+    pub(crate) hosts_file: Option<std::path::PathBuf>,
 }
 
 /// A link event, or the result of a disk read. The inbox keeps them in order.
@@ -110,11 +112,12 @@ impl LinkContext {
         runtimes: Vec<WorkerRuntime>,
         settings: PeerSettings,
     ) -> LinkContext {
+        let resolver = Resolver::new(|host| sockets::resolve_host((host, 0)));
         LinkContext {
             inbox,
             runtimes,
+            resolver: Arc::new(resolver.with_hosts_file(settings.hosts_file.clone())),
             settings,
-            resolver: Arc::new(Resolver::new(|host| sockets::resolve_host((host, 0)))),
             next_runtime_index: AtomicUsize::new(0),
             accepted_count: AtomicU64::new(0),
             rejection_log: Mutex::default(),

@@ -24,6 +24,8 @@ pub(crate) struct PeerTlsConfig {
     pub(crate) accepts_plain: bool,
     /// How long to wait for the first bytes, if both TLS and plaintext are accepted.
     pub(crate) detection_timeout: Duration,
+    /// A name that every member's certificate must have.
+    pub(crate) member_name: Option<String>,
 }
 
 /// A connection whose link has not started yet. Bytes read past the end of authentication go into
@@ -55,6 +57,7 @@ pub(super) async fn set_up_outgoing(
             PeerStream::Tls(Box::new(key.connect_member(stream, host, address).await?.into()))
         }
     };
+    require_member_name(tls, &stream)?;
     Ok(PendingLinkStream { stream, unread: Vec::new() })
 }
 
@@ -68,7 +71,17 @@ pub(super) async fn set_up_incoming(
         None => PeerStream::Plain(stream),
         Some(tls) => accept_tls(tls, stream, remote.ip()).await?,
     };
+    require_member_name(tls, &stream)?;
     Ok(PendingLinkStream { stream, unread: Vec::new() })
+}
+
+fn require_member_name(tls: Option<&Arc<PeerTlsConfig>>, stream: &PeerStream) -> io::Result<()> {
+    if let Some(name) = tls.and_then(|tls| tls.member_name.as_ref())
+        && let PeerStream::Tls(stream) = stream
+    {
+        tls::require_peer_name(stream.get_ref().1, name)?;
+    }
+    Ok(())
 }
 
 async fn accept_tls(

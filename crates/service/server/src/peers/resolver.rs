@@ -10,6 +10,7 @@ use crate::process::sync::lock;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::watch;
@@ -23,6 +24,7 @@ pub(super) type DnsLookupFn = fn(&str) -> io::Result<Vec<SocketAddr>>;
 #[derive(Debug)]
 pub(super) struct Resolver {
     look_up: DnsLookupFn,
+    hosts_file: Option<PathBuf>,
     names: Mutex<BTreeMap<String, watch::Sender<HostEntry>>>,
 }
 
@@ -39,7 +41,12 @@ struct HostEntry {
 
 impl Resolver {
     pub(super) fn new(look_up: DnsLookupFn) -> Resolver {
-        Resolver { look_up, names: Mutex::default() }
+        Resolver { look_up, hosts_file: None, names: Mutex::default() }
+    }
+
+    /// With a file, DNS is not used. Each line has a host, and then its `IP:PORT`.
+    pub(super) fn with_hosts_file(self, hosts_file: Option<PathBuf>) -> Resolver {
+        Resolver { hosts_file, ..self }
     }
 
     /// Resolves `host:port` to at least one socket address, IPv4 first.
@@ -50,6 +57,11 @@ impl Resolver {
         let parts = address.rsplit_once(':');
         let parts = parts.and_then(|(host, port)| Some((host, port.parse::<u16>().ok()?)));
         let (host, port) = parts.ok_or_else(|| format!("{address}: the port is missing"))?;
+        if let Some(file) = self.hosts_file.clone() {
+            let host = host.to_owned();
+            let found = spawn_blocking(move || find_in_hosts_file(&file, &host)).await;
+            return Ok(vec![found.map_err(|error| error.to_string())??]);
+        }
         let mut entry = self.start_lookup(base::resolvable_host(host));
         let deadline = entry.borrow().deadline();
         let finished = async { drop(entry.wait_for(|entry| entry.pending_since.is_none()).await) };
@@ -70,7 +82,7 @@ impl Resolver {
     /// another until the leader fails, and must know the current address by then.
     pub(super) async fn refresh(self: Arc<Self>, mut hosts: Vec<String>) {
         hosts.retain(|host| host.parse::<IpAddr>().is_err());
-        while !hosts.is_empty() {
+        while !hosts.is_empty() && self.hosts_file.is_none() {
             for host in &hosts {
                 self.start_lookup(host);
             }
@@ -96,6 +108,19 @@ impl Resolver {
         }
         receiver
     }
+}
+
+fn find_in_hosts_file(file: &Path, host: &str) -> Result<SocketAddr, String> {
+    let name = file.display();
+    let text = std::fs::read_to_string(file).map_err(|error| format!("{name}: {error}"))?;
+    for line in text.lines() {
+        if let [listed, address, ..] = line.split_whitespace().collect::<Vec<_>>()[..]
+            && listed == host
+        {
+            return address.parse().map_err(|_| format!("{name}: {address} is not IP:PORT"));
+        }
+    }
+    Err(format!("{name} has no address of {host}"))
 }
 
 impl HostEntry {

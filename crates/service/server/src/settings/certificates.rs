@@ -16,8 +16,13 @@ pub(super) fn load_peer_tls(config: &Config) -> Result<Option<Arc<PeerTlsConfig>
     let options = certificates.options.clone();
     let key = connects.then(|| tls::Client::open(options.clone())).transpose()?;
     let server = tls::Server::open(options)?;
-    let detection_timeout = certificates.detection_timeout;
-    Ok(Some(Arc::new(PeerTlsConfig { client: key, server, accepts_plain, detection_timeout })))
+    Ok(Some(Arc::new(PeerTlsConfig {
+        client: key,
+        server,
+        accepts_plain,
+        detection_timeout: certificates.detection_timeout,
+        member_name: config.tls.member_name.clone(),
+    })))
 }
 
 #[cfg(test)]

@@ -22,8 +22,13 @@ pub(super) fn settings(authority: &TestCa, connects: bool, accepts_plain: bool) 
     let key = connects.then(|| tls::Client::open(options.clone()).unwrap());
     let server = tls::Server::open(options).unwrap();
     let detection_timeout = Duration::from_millis(100);
-    let tls =
-        Some(Arc::new(PeerTlsConfig { client: key, server, accepts_plain, detection_timeout }));
+    let tls = Some(Arc::new(PeerTlsConfig {
+        client: key,
+        server,
+        accepts_plain,
+        detection_timeout,
+        member_name: None,
+    }));
     PeerSettings { tls, ..plain() }
 }
 
