@@ -1,6 +1,7 @@
 //! The elected process that decides on the subtree's ACL, and rewrites the existing znodes.
 
 use crate::awaited_processes::{self, AwaitedProcesses};
+use crate::open_secrets::OpenSecrets;
 use crate::setting::AclSetting;
 use crate::{ProtectedSubtree, RETRY_DELAY};
 use quorate_client::subtree::{all_children, page_if_too_large};
@@ -30,6 +31,7 @@ struct ConnectedProcess {
 struct AclEnforcer<'a> {
     subtree: &'a ProtectedSubtree,
     client: &'a Client,
+    secrets: Option<&'a str>,
     wanted: Vec<Acl>,
     /// The connected processes, by the names of their znodes.
     members: BTreeMap<String, ConnectedProcess>,
@@ -41,6 +43,7 @@ struct AclEnforcer<'a> {
 pub(crate) async fn campaign_and_enforce(
     subtree: &ProtectedSubtree,
     client: &Client,
+    secrets: Option<&str>,
 ) -> Result<Infallible, Error> {
     let wanted = if subtree.may_protect { wanted_acl(subtree, client).await? } else { Vec::new() };
     if wanted.is_empty() {
@@ -51,6 +54,7 @@ pub(crate) async fn campaign_and_enforce(
     let mut it = AclEnforcer {
         subtree,
         client,
+        secrets,
         wanted,
         members: process,
         elected,
@@ -207,7 +211,14 @@ impl AclEnforcer<'_> {
         if has_unknown && self.rewritten.is_some_and(|at| at.elapsed() < REWRITE_AGAIN) {
             return Ok(());
         }
+        let mut open_secrets = None;
+        if let Some(path) = self.secrets {
+            open_secrets = OpenSecrets::hold(self.subtree, self.client, path, &setting.acl).await?;
+        }
         let count = rewrite_acls(self.subtree, self.client, &setting.acl, &replaced).await?;
+        if let Some(secrets) = open_secrets {
+            secrets.set_aside().await?;
+        }
         // The first pass can precede the moment at which the other processes adopt the ACL.
         let is_first = self.rewritten.replace(Instant::now()).is_none();
         if count == 0 && !is_first && !has_unknown {

@@ -17,6 +17,7 @@
 
 mod awaited_processes;
 mod enforcer;
+mod open_secrets;
 mod setting;
 #[cfg(test)]
 mod tests;
@@ -73,6 +74,18 @@ impl ProtectedSubtree {
         client: &Client,
         path: &str,
     ) -> Result<Option<Vec<Acl>>, Error> {
+        if self.is_exposed(client, path).await? {
+            return Ok(None);
+        }
+        let Some(setting) = self.read_acl_setting(client).await? else { return Ok(None) };
+        if gives_world_any_of(&setting.acl, perms::ALL) {
+            return Ok(None);
+        }
+        Ok(Some(setting.acl))
+    }
+
+    /// Whether every client may change the root, or access a znode from there to `path`.
+    async fn is_exposed(&self, client: &Client, path: &str) -> Result<bool, Error> {
         // All requests are sent before the first response is awaited.
         let mut reads = Vec::new();
         for znode in self.paths_from_root_to(path) {
@@ -84,14 +97,10 @@ impl ProtectedSubtree {
             let is_root = znode.len() == self.root.len();
             let forbidden = if is_root { perms::ALL & !perms::READ } else { perms::ALL };
             if gives_world_any_of(&acl, forbidden) {
-                return Ok(None);
+                return Ok(true);
             }
         }
-        let Some(setting) = self.read_acl_setting(client).await? else { return Ok(None) };
-        if gives_world_any_of(&setting.acl, perms::ALL) {
-            return Ok(None);
-        }
-        Ok(Some(setting.acl))
+        Ok(false)
     }
 
     /// The root, `path`, and the znodes between them, from the top down.
@@ -104,10 +113,22 @@ impl ProtectedSubtree {
 
     /// Follows changes of the subtree's ACL, and takes part in making them, until the session ends.
     pub async fn maintain_acl(&self, client: &Client) {
+        self.maintain(client, None).await;
+    }
+
+    /// The same for a subtree that has secrets at `path`, two levels below the root. Whatever is
+    /// there while the znodes are open is moved below `ROOT/acl`, before [`private_acl`] trusts it.
+    ///
+    /// [`private_acl`]: ProtectedSubtree::private_acl
+    pub async fn maintain_acl_with_secrets(&self, client: &Client, path: &str) {
+        self.maintain(client, Some(path)).await;
+    }
+
+    async fn maintain(&self, client: &Client, secrets: Option<&str>) {
         while !client.status().state.is_final() {
             let Err(error) = tokio::select! {
                 ended = self.follow_acl_changes(client) => ended,
-                ended = enforcer::campaign_and_enforce(self, client) => ended,
+                ended = enforcer::campaign_and_enforce(self, client, secrets) => ended,
             };
             tracing::debug!(%error, root = self.root, "cannot maintain the ACLs of the znodes");
             tokio::time::sleep(RETRY_DELAY).await;

@@ -261,6 +261,17 @@ impl AgentCore {
         self.advertise_tags(pending);
     }
 
+    /// Sets one of the tags that this agent advertises, or removes it.
+    pub fn set_tag(&mut self, now: Time, tag: &str, value: Option<&str>, out: &mut Vec<Output>) {
+        match value {
+            Some(value) => self.access.tags.insert(tag.to_owned(), value.to_owned()),
+            None => self.access.tags.remove(tag),
+        };
+        let mut pending = PendingOutputs::new(now, out);
+        self.advertise_tags(&mut pending);
+        self.drain_layer_outputs(pending);
+    }
+
     /// Tells gossip this agent's tags, if they have changed.
     pub(crate) fn advertise_tags(&mut self, pending: &mut PendingOutputs<'_>) {
         let epoch = self.policy_epoch();
@@ -315,13 +326,17 @@ impl AgentCore {
 
 /// Whether a gossip tag is only for other agents. Clients do not see such tags.
 pub(crate) fn is_internal_tag(tag: &str) -> bool {
-    is_access_tag(tag) || [STARTUP_TAG, TOKEN_SOURCE_TAG].contains(&tag)
+    is_access_tag(tag) || [STARTUP_TAG, TOKEN_SOURCE_TAG, STORE_TAG, ENSEMBLE_TAG].contains(&tag)
 }
 
 fn is_access_tag(tag: &str) -> bool {
     [EPOCH_TAG, DENY_SOURCE_TAG, CHECKSUM_TAG].contains(&tag)
 }
 
+/// Says where an agent stores keys. An agent of release 1.1 lacks it.
+pub const STORE_TAG: &str = "store";
+/// The identity of the ensemble in which a server serves.
+pub const ENSEMBLE_TAG: &str = "ensemble";
 const EPOCH_TAG: &str = "acl-epoch";
 const DENY_SOURCE_TAG: &str = "acl-deny";
 const CHECKSUM_TAG: &str = "acl-sum";

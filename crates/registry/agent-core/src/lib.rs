@@ -3,6 +3,7 @@
 //!
 //! [`AgentCore`] connects gossip, the registry, the health checks and Consul's API.
 //! [`SessionExpiryTracker`] decides when the sessions in an ensemble end.
+//! [`ServerRotation`] and [`ForwardedPresence`] keep the sessions of agents that forward to servers.
 //!
 //! # Duties of the host
 //!
@@ -23,6 +24,7 @@
 mod access;
 mod checks;
 mod configuration;
+mod forwarding;
 mod machine;
 mod requests;
 mod saved_state;
@@ -30,8 +32,9 @@ mod sessions;
 mod startup;
 mod stored_acls;
 
-pub use access::AclConsistencyReport;
+pub use access::{AclConsistencyReport, ENSEMBLE_TAG, STORE_TAG};
 pub use configuration::{FileRegistration, ReloadableConfig};
+pub use forwarding::{ForwardedPresence, ServerRotation, heartbeat_interval};
 pub use machine::{AgentCore, Output, StartupSettings, member_tags};
 pub use saved_state::{SavedAgentState, SavedStateVersions, UnreplicatedState};
 pub use sessions::{

@@ -7,6 +7,7 @@
 //! Invariant: nothing is written until Consul has returned all records, with their secrets.
 
 use consul::acl::{IMPORT_PARAMETER, RESERVED_ID_PREFIX};
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use web::http::Method;
@@ -24,7 +25,19 @@ pub struct AclImportReport {
 }
 
 /// Sends a request with this method, path and body. Returns the response's status and body.
-type SendRequest<'a> = &'a dyn Fn(Method, &str, &str) -> Result<(u16, String), String>;
+pub(crate) type SendRequest<'a> =
+    &'a (dyn Fn(Method, &str, &str) -> Result<(u16, String), String> + Sync);
+
+/// All policies, roles and tokens of a Consul datacenter.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(crate) struct ConsulAcls {
+    datacenter: String,
+    /// In the order of [`KINDS`].
+    records: [Vec<Value>; 3],
+    /// What cannot be imported.
+    problems: Vec<String>,
+}
 
 /// The endpoints of one kind of record: for the list, and for one record. Then its id's field.
 const KINDS: [(&str, &str, &str); 3] =
@@ -38,42 +51,56 @@ pub fn import_acls(
     consul: SendRequest<'_>,
     agent: SendRequest<'_>,
 ) -> Result<AclImportReport, String> {
-    let datacenters =
-        get_json(consul, "/v1/catalog/datacenters").map_err(|it| format!("Consul: {it}"))?;
-    // Consul sorts this list by distance, so its own datacenter comes first.
-    let source = format!("{IMPORT_PARAMETER}={}", percent_encode(text(&datacenters[0])));
-    let records = read_consul(consul).map_err(|error| format!("Consul: {error}"))?;
-    let problems = auth_method_problems(consul).map_err(|error| format!("Consul: {error}"))?;
-    let mut report = AclImportReport { problems, ..AclImportReport::default() };
-    let mut earlier_ids = BTreeSet::new();
-    // A name may have passed to a new record, so the old ones go first.
-    for ((list, word, id), records) in KINDS.into_iter().zip(&records).rev() {
-        let current: BTreeSet<&str> = records.iter().map(|record| text(&record[id])).collect();
-        let earlier = get_json(agent, &format!("/v1/acl/{list}?{source}"));
-        let earlier = earlier.map_err(|error| format!("the agent: {error}"))?;
-        earlier_ids.extend(items(&earlier).map(|record| text(&record[id]).to_owned()));
-        for record in items(&earlier).filter(|record| !current.contains(text(&record[id]))) {
-            let path = record_path(word, text(&record[id]));
-            let is_done = report.write(agent, Method::DELETE, &path, record)?;
-            report.deleted += usize::from(is_done);
-        }
+    ConsulAcls::read(consul).map_err(|error| format!("Consul: {error}"))?.write(agent)
+}
+
+impl ConsulAcls {
+    pub(crate) fn read(consul: SendRequest<'_>) -> Result<ConsulAcls, String> {
+        // Consul sorts this list by distance, so its own datacenter comes first.
+        let datacenter = text(&get_json(consul, "/v1/catalog/datacenters")?[0]).to_owned();
+        let records = read_consul(consul)?;
+        Ok(ConsulAcls { datacenter, records, problems: auth_method_problems(consul)? })
     }
-    for (at, ((_, word, id), records)) in KINDS.into_iter().zip(&records).enumerate() {
-        let path = format!("/v1/acl/{word}?{source}");
-        for record in records {
-            let is_done = report.write(agent, Method::PUT, &path, record)?;
-            report.imported[at] += usize::from(is_done);
-            if !is_done && earlier_ids.contains(text(&record[id])) {
-                report.write(
-                    agent,
-                    Method::DELETE,
-                    &record_path(word, text(&record[id])),
-                    record,
-                )?;
+
+    /// The lists of all kinds. They change whenever a record does.
+    pub(crate) fn read_lists(consul: SendRequest<'_>) -> Result<Vec<Value>, String> {
+        KINDS.iter().map(|(list, ..)| get_json(consul, &format!("/v1/acl/{list}"))).collect()
+    }
+
+    pub(crate) fn write(self, agent: SendRequest<'_>) -> Result<AclImportReport, String> {
+        let ConsulAcls { datacenter, records, problems } = self;
+        let source = format!("{IMPORT_PARAMETER}={}", percent_encode(&datacenter));
+        let mut report = AclImportReport { problems, ..AclImportReport::default() };
+        let mut earlier_ids = BTreeSet::new();
+        // A name may have passed to a new record, so the old ones go first.
+        for ((list, word, id), records) in KINDS.into_iter().zip(&records).rev() {
+            let current: BTreeSet<&str> = records.iter().map(|record| text(&record[id])).collect();
+            let earlier = get_json(agent, &format!("/v1/acl/{list}?{source}"));
+            let earlier = earlier.map_err(|error| format!("the agent: {error}"))?;
+            earlier_ids.extend(items(&earlier).map(|record| text(&record[id]).to_owned()));
+            for record in items(&earlier).filter(|record| !current.contains(text(&record[id]))) {
+                let path = record_path(word, text(&record[id]));
+                let is_done = report.write(agent, Method::DELETE, &path, record)?;
+                report.deleted += usize::from(is_done);
             }
         }
+        for (at, ((_, word, id), records)) in KINDS.into_iter().zip(&records).enumerate() {
+            let path = format!("/v1/acl/{word}?{source}");
+            for record in records {
+                let is_done = report.write(agent, Method::PUT, &path, record)?;
+                report.imported[at] += usize::from(is_done);
+                if !is_done && earlier_ids.contains(text(&record[id])) {
+                    report.write(
+                        agent,
+                        Method::DELETE,
+                        &record_path(word, text(&record[id])),
+                        record,
+                    )?;
+                }
+            }
+        }
+        Ok(report)
     }
-    Ok(report)
 }
 
 impl AclImportReport {
@@ -153,7 +180,7 @@ fn record_path(word: &str, id: &str) -> String {
     format!("/v1/acl/{word}/{}", percent_encode(id))
 }
 
-fn get_json(send: SendRequest<'_>, path: &str) -> Result<Value, String> {
+pub(crate) fn get_json(send: SendRequest<'_>, path: &str) -> Result<Value, String> {
     match send(Method::GET, path, "")? {
         (200, body) => serde_json::from_str(&body).map_err(|error| format!("{path}: {error}")),
         (_, why) => Err(why),

@@ -1,12 +1,15 @@
 //! A complete agent: gossip, registry, health checks, bridges, watches, the HTTP API and DNS.
 
+use crate::cluster_view;
+use crate::consul_move::ConsulKeyProxy;
 use crate::datacenters::{DatacenterRouter, WAN_GATEWAY_TAG};
 use crate::dispatcher::PeerRequestDispatcher;
 use crate::dns_server::DnsServer;
-use crate::ensemble::EnsembleClient;
 use crate::host::GossipHost;
 use crate::http_api::HttpApi;
+use crate::key_store::KeyStore;
 use crate::options::AgentOptions;
+use crate::servers::{MemberFailure, ServerAcceptor, ServerEndpoint};
 use crate::settings::ReloadableSettings;
 use crate::start::StartError;
 use crate::watches::WatchRunner;
@@ -34,7 +37,7 @@ pub struct Agent {
     control_requests: mpsc::UnboundedReceiver<ControlRequest>,
     bridges: JoinSet<()>,
     watches: WatchRunner,
-    ensemble: Option<EnsembleClient>,
+    store: KeyStore,
     /// The options at the start.
     options: AgentOptions,
     /// The addresses of the HTTP API, followed by those for HTTPS.
@@ -53,6 +56,8 @@ pub enum ControlRequest {
     /// Another agent, at this address, uses the same name as this agent and has won the name
     /// conflict. Gossip has stopped, so call [`Agent::stop`].
     NameConflict(SocketAddr),
+    /// The Raft member of this server cannot go on: call [`Agent::stop`].
+    MemberFailed(MemberFailure),
 }
 
 impl Agent {
@@ -67,46 +72,41 @@ impl Agent {
         let server =
             HttpServer::with_threads(cores.min(HTTP_THREADS_MAX)).map_err(StartError::Threads)?;
         let consul = consul_bridge::build_consul_client(&options.config.quorate.consul_bridge)?;
-        options
-            .tags
-            .extend(consul.as_ref().map(|_| (consul_bridge::BRIDGE_TAG.to_owned(), String::new())));
+        options.tags.extend(cluster_view::initial_tags(&options));
         let wan_host = join_wan_pool(&options).await?;
         options.tags.extend(wan_host.as_ref().map(|_| (WAN_GATEWAY_TAG.to_owned(), String::new())));
         let lan_host = GossipHost::start_with(&options, &core).await?;
         migrate_external_records(&lan_host);
-        if options.join.is_empty() && options.config.bootstrap_expect.unwrap_or(0) <= 1 {
-            tokio::spawn(lan_host.clone().warn_without_join_addresses());
-        }
-        if !options.join.is_empty() && options.data.is_none() {
-            tracing::warn!(
-                "this agent has no data directory, so a restart forgets the services that programs \
-                 have registered. Set data_dir"
-            );
-        }
+        warn_of_forgetful_options(&options, &lan_host);
         let datacenters =
             DatacenterRouter::new(&options.datacenter, lan_host.clone(), wan_host.clone());
         let dns_server = DnsServer::new(datacenters.clone(), name_server, recursors);
-        let ensemble = options.ensemble.as_deref();
-        let ensemble = ensemble
-            .map(|name| EnsembleClient::start(name, &options, lan_host.clone()))
-            .transpose()?;
-        if let Some(ensemble) = ensemble.as_ref().filter(|_| options.protects_znodes())
-            && lan_host.acl().is_enabled()
-        {
-            // The saved copy has the tokens that were revoked while this agent was down.
-            ensemble.try_refresh_acls().await;
-        }
+        let (sender, control_requests) = mpsc::unbounded_channel();
+        let cluster = cluster_view::watch_cluster(lan_host.clone());
+        let store = KeyStore::start(&options, &lan_host, &cluster, sender.clone())?;
         tokio::spawn(acl_warnings::log_access_changes(
             lan_host.clone(),
             acl_warnings::AclBypasses::from_options(&options),
         ));
-        let (sender, control_requests) = mpsc::unbounded_channel();
-        let http_api = HttpApi::new(datacenters.clone(), ensemble.clone(), sender, &options);
+        let http_api = HttpApi::new(datacenters.clone(), store.clone(), cluster, sender, &options);
         http_api.configure(&options.config.http);
+        if let KeyStore::Embedded(member) = &store {
+            let acceptor = ServerAcceptor::new(&options).map_err(StartError::Invalid)?;
+            let (api, member) = (http_api.clone(), member.clone());
+            let server =
+                ServerEndpoint::new(acceptor, &options.datacenter, api, member, connections_max());
+            lan_host.attach_server(server);
+        }
+        store.refresh_saved_acls(&lan_host).await;
+        let mut consul_keys = None;
+        if options.forwards_keys_to_consul() == Some(true) {
+            consul_keys = ConsulKeyProxy::new(&options.config.quorate.consul_bridge)?.map(Arc::new);
+        }
         PeerRequestDispatcher {
             datacenters,
             http_api: http_api.clone(),
             dns_server: dns_server.clone(),
+            consul_keys,
         }
         .start();
         let mut bridges = bridge_runner::start_bridges(&lan_host, &options);
@@ -124,7 +124,7 @@ impl Agent {
             control_requests,
             bridges,
             watches: runner,
-            ensemble,
+            store,
             options,
             http,
             dns,
@@ -214,6 +214,9 @@ impl Agent {
     /// failure once the process has exited, and sessions survive as after a crash.
     pub async fn stop(self) {
         self.lan_host.stop().await;
+        if let KeyStore::Embedded(member) = &self.store {
+            member.stop().await;
+        }
         // Stopping the web thread can take a second, which must not block the runtime.
         let _ = tokio::task::spawn_blocking(|| self.web.stop()).await;
     }
@@ -227,10 +230,21 @@ impl Agent {
             wide.leave().await;
         }
         self.lan_host.leave().await;
-        if let Some(ensemble) = &self.ensemble {
-            ensemble.close().await;
-        }
+        self.store.leave().await;
         self.stop().await;
+    }
+}
+
+/// Warns of the options with which a restart loses the catalog or the registrations.
+fn warn_of_forgetful_options(options: &AgentOptions, lan_host: &GossipHost) {
+    if options.join.is_empty() && options.config.bootstrap_expect.unwrap_or(0) <= 1 {
+        tokio::spawn(lan_host.clone().warn_without_join_addresses());
+    }
+    if !options.join.is_empty() && options.data.is_none() {
+        tracing::warn!(
+            "this agent has no data directory, so a restart forgets the services that programs \
+                 have registered. Set data_dir"
+        );
     }
 }
 

@@ -40,7 +40,7 @@ pub use message::{ConfigDiagnostic, Error, SettingLocation, Warning};
 pub use model::{
     AclConfig, Config, ConsulBridgeConfig, DefaultPolicy, DnsConfig, HttpApiConfig, HttpsConfig,
     ListenAddresses, LogLevel, MassFailureGuardConfig, PortSetting, Ports, QuorateSettings,
-    RecursorStrategy, Secret, TlsVersion,
+    RecursorStrategy, RpcTlsConfig, Secret, TlsVersion,
 };
 pub use network::{HostEnvironment, Interface, IpNetwork};
 pub use sources::{

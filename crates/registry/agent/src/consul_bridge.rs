@@ -32,7 +32,7 @@ pub(crate) const BRIDGE_TAG: &str = "consul-bridge";
 pub(crate) fn build_consul_client(
     bridge: &ConsulBridgeConfig,
 ) -> Result<Option<Client>, StartError> {
-    let ConsulBridgeConfig { url, token_file, ca_file, cert_file, key_file } = bridge.clone();
+    let ConsulBridgeConfig { url, token_file, ca_file, cert_file, key_file, .. } = bridge.clone();
     let flags = ClientFlags::from_files(ca_file, [cert_file, key_file], token_file);
     let client = url.map(|url| flags.build_client(&url, None)).transpose();
     client.map_err(|error| StartError::Invalid(format!("quorate.consul_bridge: {error}")))

@@ -146,7 +146,7 @@ impl ForwardedResponse {
         }
     }
 
-    fn into_answer(self) -> ApiResponse {
+    pub(crate) fn into_answer(self) -> ApiResponse {
         let headers = self.headers.into_iter().filter_map(|(name, value)| {
             let known = FORWARDED_HEADERS.into_iter().find(|known| *known == name)?;
             Some((known, Cow::Owned(value)))
@@ -165,7 +165,7 @@ pub(crate) const DATACENTER_TAG: &str = "dc";
 pub(crate) const WAN_GATEWAY_TAG: &str = "wan";
 /// The response headers that are preserved between datacenters: all that an [`ApiResponse`] can
 /// have.
-const FORWARDED_HEADERS: [&str; 18] = [
+pub(crate) const FORWARDED_HEADERS: [&str; 18] = [
     "Content-Type",
     "Content-Security-Policy",
     "X-Content-Type-Options",

@@ -1,5 +1,6 @@
 //! Dispatches requests from other agents to the components that handle them.
 
+use crate::consul_move::ConsulKeyProxy;
 use crate::datacenters::{self, DatacenterRouter, ForwardedResponse};
 use crate::dns_server::DnsServer;
 use crate::http_api::HttpApi;
@@ -7,6 +8,7 @@ use crate::peer_requests::{PeerRequest, PeerRequestEnvelope, PendingPeerRequest}
 use crate::{key_rotation, notes_endpoint};
 use dns::Transport;
 use minicbor::Encode;
+use std::sync::Arc;
 use tokio::sync::mpsc;
 
 /// The components of an agent that handle requests from other agents.
@@ -15,6 +17,8 @@ pub(crate) struct PeerRequestDispatcher {
     pub(crate) datacenters: DatacenterRouter,
     pub(crate) http_api: HttpApi,
     pub(crate) dns_server: DnsServer,
+    /// Set if this agent's bridge to Consul forwards keys.
+    pub(crate) consul_keys: Option<Arc<ConsulKeyProxy>>,
 }
 
 impl PeerRequestDispatcher {
@@ -70,6 +74,12 @@ impl PeerRequestDispatcher {
             PeerRequest::Http(request) => Some(encode_response(&ForwardedResponse::new(
                 self.http_api.handle_forwarded_request(&request).await,
             ))),
+            // Other datacenters have their own keys, and so their own bridges.
+            PeerRequest::ConsulKeys(_) if is_from_afar => None,
+            PeerRequest::ConsulKeys(request) => {
+                let response = self.consul_keys.as_ref()?.send(request).await;
+                Some(encode_response(&ForwardedResponse::new(response)))
+            }
             PeerRequest::Dns(query) => {
                 let by = if query.is_by_tcp { Transport::Tcp } else { Transport::Udp };
                 self.dns_server.look_up(by, &query.message, query.token.as_deref())

@@ -9,18 +9,25 @@ mod acl_copy;
 mod acl_requests;
 mod default_policy;
 mod error;
+mod forwarded_agents;
 mod janitor;
+mod keys_home;
 mod operations;
 mod session_keeper;
 mod sessions;
+mod skip_acl;
 
+pub(crate) use error::EnsembleError;
+pub(crate) use keys_home::KeysHome;
+pub use skip_acl::check_ensemble_acls;
+
+use crate::acl_passes::AclPasses;
 use crate::host::GossipHost;
 use crate::options::AgentOptions;
 use crate::start::StartError;
-use agent_core::SessionExpiryTracker;
+use agent_core::{ForwardedPresence, SessionExpiryTracker};
 use consul::kv::{Operation, SessionRecord, ZnodeLayout};
 use consul::{ApiResponse, EnsembleAction, EnsembleRequest};
-use error::EnsembleError;
 use quorate_client::{Builder, Client, Error};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -34,9 +41,13 @@ pub(crate) struct EnsembleClient(Arc<EnsembleClientInner>);
 
 #[derive(Debug)]
 struct EnsembleClientInner {
-    /// The servers, as `HOST:PORT,…`.
+    /// The servers, as `HOST:PORT,…`, or else what messages call them.
     servers: String,
-    builder: Builder,
+    /// Whether the ensemble consists of the members in the servers of this datacenter.
+    is_embedded: bool,
+    /// How to connect, or else why this server has no member yet.
+    builder: Mutex<Result<Builder, String>>,
+    session_grace: Duration,
     layout: ZnodeLayout,
     /// This agent's [id](SessionRecord::agent_id).
     me: String,
@@ -53,7 +64,11 @@ struct EnsembleClientInner {
     /// The znode with the default ACL policy of this agent's datacenter.
     policy_path: String,
     has_shared_policy: AtomicBool,
-    acl_copy: acl_copy::AclCopyState,
+    acl_passes: AclPasses<acl_copy::SeenHead>,
+    keys_home: Mutex<KeysHome>,
+    /// Whether the keys must stay with Consul until they are imported.
+    expects_consul_keys: bool,
+    forwarded_agents: Mutex<ForwardedPresence>,
     /// The last ZooKeeper session that was [prepared](EnsembleClient::prepare_session).
     prepared_session: tokio::sync::Mutex<i64>,
 }
@@ -68,35 +83,34 @@ enum ConnectionState {
 }
 
 impl EnsembleClient {
-    /// Connects to the ensemble, and keeps a connection for as long as the agent runs. The connect
-    /// string has the form `HOST:PORT,…/PATH`. Call this method inside the runtime that will drive
-    /// the connection.
+    /// Connects to the ensemble, and keeps a connection for as long as the agent runs. A server
+    /// connects once it [has a member](EnsembleClient::set_member). Call this method inside the
+    /// runtime that will drive the connection.
     pub(crate) fn start(
-        name: &str,
         options: &AgentOptions,
         host: GossipHost,
     ) -> Result<EnsembleClient, StartError> {
+        let name = options.ensemble.as_deref().unwrap_or(EMBEDDED_NAME);
         let (servers, root) = split_connect_string(name, DEFAULT_ROOT);
-        let (layout, acl, credentials) =
-            (ZnodeLayout::new(root.trim_end()), options.ensemble_acl()?, &options.login);
-        let has_login = credentials.properties.is_some() || !credentials.identities.is_empty();
-        let subtree = (has_login || !acl.is_empty()).then(|| ProtectedSubtree {
-            root: root.trim_end().to_owned(),
-            members: layout.presence_root(),
-            children: ZnodeLayout::CHILDREN,
-            process_name: |znode, _| ZnodeLayout::agent_of_presence(znode).unwrap_or_default(),
-            may_protect: true,
-            acl,
-        });
-        let grace = options.config.quorate.session_grace.unwrap_or(SESSION_TIMEOUT);
-        let builder = options.login.builder(servers).session_timeout(grace);
+        let layout = ZnodeLayout::new(root.trim_end());
+        let is_embedded = options.is_server();
+        let (builder, subtree) = if is_embedded {
+            (Err("this server is starting".to_owned()), None)
+        } else {
+            (Ok(options.login.builder(servers)), protected_subtree(options, root, &layout)?)
+        };
         let me = SessionRecord::agent_id(&options.name, &options.datacenter);
         let ensemble = EnsembleClient(Arc::new(EnsembleClientInner {
             servers: servers.to_owned(),
-            builder: builder.request_timeout(REQUEST_MAX).frame_size_max(ANSWER_MAX_BYTES),
+            is_embedded,
+            builder: Mutex::new(builder),
+            session_grace: options.session_grace(),
             policy_path: layout.policy_epoch_path(&options.datacenter),
             has_shared_policy: AtomicBool::new(false),
-            acl_copy: acl_copy::AclCopyState::default(),
+            acl_passes: AclPasses::default(),
+            keys_home: Mutex::new(KeysHome::Unclaimed),
+            expects_consul_keys: keys_home::expects_consul_keys(options),
+            forwarded_agents: Mutex::default(),
             layout,
             subtree,
             prepared_session: tokio::sync::Mutex::new(0),
@@ -110,11 +124,35 @@ impl EnsembleClient {
         tokio::spawn(ensemble.clone().campaign_for_janitor());
         tokio::spawn(ensemble.clone().run_session_keeper());
         tokio::spawn(ensemble.clone().run_presence_and_reaper());
+        if is_embedded {
+            tokio::spawn(ensemble.clone().expire_forwarded_agents());
+        }
         if options.protects_znodes() {
             ensemble.0.host.load_acl_copy(&options.datacenter);
             tokio::spawn(ensemble.clone().follow_stored_acls());
         }
         Ok(ensemble)
+    }
+
+    /// Connects to this server's member from now on, or says why it has none.
+    pub(crate) fn set_member(&self, member: Result<Builder, String>) {
+        *self.0.builder.lock().unwrap_or_else(PoisonError::into_inner) = member;
+        let mut state = self.lock_connection();
+        if let ConnectionState::Open(client) = &*state {
+            let client = client.clone();
+            *state = ConnectionState::None;
+            tokio::spawn(async move { client.close().await });
+        }
+    }
+
+    /// Whether the ensemble is an external one.
+    pub(crate) fn is_external(&self) -> bool {
+        !self.0.is_embedded
+    }
+
+    /// The response for an error of this ensemble.
+    pub(crate) fn error_response(&self, error: &EnsembleError) -> ApiResponse {
+        error.http_response(&self.0.servers)
     }
 
     /// Ends the sessions of this agent's clients at once, since other clients may be waiting for
@@ -123,6 +161,10 @@ impl EnsembleClient {
         let has_twin = tokio::time::timeout(CONNECT_MAX + REQUEST_MAX, self.has_duplicate_name());
         if !self.0.host.with_members(swim::Swim::is_name_taken) && has_twin.await == Ok(false) {
             self.end_agent_sessions(&self.0.me).await;
+        }
+        if self.0.is_embedded {
+            // The session holds the presence znodes of agents that have yet to find another server.
+            return;
         }
         let state = std::mem::replace(&mut *self.lock_connection(), ConnectionState::Closed);
         if let ConnectionState::Open(client) = state {
@@ -205,13 +247,22 @@ impl EnsembleClient {
             ConnectionState::Closed => return Err(Error::Closed.into()),
             ConnectionState::Open(_) | ConnectionState::None => {}
         }
-        let client = self.0.builder.clone().start()?;
+        let builder = self.0.builder.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let builder =
+            builder.map_err(EnsembleError::NoServer)?.session_timeout(self.0.session_grace);
+        let client =
+            builder.request_timeout(REQUEST_MAX).frame_size_max(ANSWER_MAX_BYTES).start()?;
         *state = ConnectionState::Open(client.clone());
         Ok(client)
     }
 
+    /// Whether requests can reach a quorum now.
+    pub(crate) fn is_connected(&self) -> bool {
+        self.client().is_ok_and(|client| client.status().is_connected())
+    }
+
     /// A connected client. Waits at most [`CONNECT_MAX`] for the connection.
-    async fn connected_client(&self) -> Result<Client, EnsembleError> {
+    pub(crate) async fn connected_client(&self) -> Result<Client, EnsembleError> {
         let client = self.client()?;
         if !client.status().is_connected() {
             let connected = async {
@@ -228,8 +279,8 @@ impl EnsembleClient {
     }
 
     /// Makes a new session create its znodes with the ACL that is in force, and learns the default
-    /// policy before the session serves any key.
-    async fn prepare_session(&self, client: &Client) -> Result<(), Error> {
+    /// policy and the home of the keys before the session serves any key.
+    async fn prepare_session(&self, client: &Client) -> Result<(), EnsembleError> {
         let prepared = tokio::time::timeout(REQUEST_MAX, self.0.prepared_session.lock()).await;
         let (mut prepared, session) =
             (prepared.or(Err(Error::Unreachable))?, client.identity().session_id);
@@ -243,14 +294,39 @@ impl EnsembleClient {
             subtree.prepare_session(client).await?;
         }
         self.sync_policy_epoch(client).await?;
+        self.learn_keys_home(client).await?;
         *prepared = session;
+        tokio::spawn(self.clone().follow_keys_home(client.clone()));
         tokio::spawn(self.clone().keep_policy_in_sync(client.clone()));
         if let Some(subtree) = self.0.subtree.clone() {
+            tokio::spawn(skip_acl::log_if_acls_are_skipped(client.clone()));
             let client = client.clone();
-            tokio::spawn(async move { subtree.maintain_acl(&client).await });
+            let secrets = self.0.layout.acl_head_path();
+            tokio::spawn(async move { subtree.maintain_acl_with_secrets(&client, &secrets).await });
         }
         Ok(())
     }
+}
+
+/// The znodes to protect in an external ensemble, if the agent has a way to do that.
+fn protected_subtree(
+    options: &AgentOptions,
+    root: &str,
+    layout: &ZnodeLayout,
+) -> Result<Option<ProtectedSubtree>, StartError> {
+    let acl = options.ensemble_acl()?;
+    let has_login = options.login.properties.is_some() || !options.login.identities.is_empty();
+    if !has_login && acl.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(ProtectedSubtree {
+        root: root.trim_end().to_owned(),
+        members: layout.presence_root(),
+        children: ZnodeLayout::CHILDREN,
+        process_name: |znode, _| ZnodeLayout::agent_of_presence(znode).unwrap_or_default(),
+        may_protect: true,
+        acl,
+    }))
 }
 
 /// Splits a connect string into its servers and its path. If the string has no path, the path is
@@ -262,9 +338,8 @@ pub(crate) fn split_connect_string<'a>(connect: &'a str, default: &'a str) -> (&
 
 /// The parent of all znodes if the connect string has no path.
 const DEFAULT_ROOT: &str = "/consul";
-/// The default ZooKeeper session timeout. Consul sessions that depend on `serfHealth` survive this
-/// long while the agent is down or disconnected. A restart or a leader election takes less time.
-const SESSION_TIMEOUT: Duration = Duration::from_secs(20);
+/// Follows "the ensemble" in messages.
+const EMBEDDED_NAME: &str = "of the servers";
 /// The delay before a failed background operation is retried.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// How long a request waits for a connection.

@@ -5,6 +5,7 @@
 
 mod events;
 mod joining;
+mod peers;
 mod persistence;
 
 pub(crate) use joining::ResolveMode;
@@ -12,9 +13,10 @@ pub(crate) use persistence::SaveScope;
 
 use crate::clock::{AlarmClock, wall_time};
 use crate::options::{AgentOptions, GossipPool};
-use crate::peer_requests::{PeerInbox, PeerRequestEnvelope, PendingPeerRequest};
+use crate::peer_requests::PeerInbox;
 use crate::ports;
-use crate::rpc::{self, IncomingRequest, RpcKind};
+use crate::rpc::{self, RpcKind};
+use crate::servers::ServerEndpoint;
 use crate::start::{StartError, build_core, own_address};
 use crate::store::DataDir;
 use crate::waiters::{QueryWaiter, QueryWaiters};
@@ -22,19 +24,19 @@ use agent_core::{AgentCore, Output, ReloadableConfig, SavedStateVersions};
 use base::{Machine, Time};
 use bytes::Bytes;
 use health::RunId;
-use keyring::{Keyring, KeyringCommand, MessagePurpose};
+use keyring::{Keyring, MessagePurpose};
 use probes::TlsClientConfigs;
 use registry::{Registry, WatchTopic};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use swim::{CallId, Input, OutgoingRequest, Swim};
-use tokio::net::{TcpStream, UdpSocket};
+use tokio::net::UdpSocket;
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, mpsc, oneshot, watch};
+use tokio::sync::{Notify, oneshot, watch};
 use tokio::task::AbortHandle;
 
 /// A running member of a gossip pool, with its registry. It runs until it is asked to leave.
@@ -50,12 +52,13 @@ struct GossipHostInner {
     clock: AlarmClock,
     pending_requests: Mutex<UnansweredPeerRequests>,
     peer_inbox: PeerInbox,
+    server: OnceLock<ServerEndpoint>,
     pool: GossipPool,
     /// Whether a name to join has not been resolved yet.
     is_resolving: AtomicBool,
     waiters: QueryWaiters,
     /// Counts membership events.
-    membership_version: AtomicU64,
+    membership_version: watch::Sender<u64>,
     /// Counts the messages received. `undecryptable` counts those that no key could decrypt.
     messages: AtomicU64,
     undecryptable: AtomicU64,
@@ -115,10 +118,11 @@ impl GossipHost {
             clock: AlarmClock::new(),
             pending_requests: Mutex::default(),
             peer_inbox: PeerInbox::new(),
+            server: OnceLock::new(),
             pool: options.pool,
             is_resolving: AtomicBool::new(!options.join.is_empty()),
             waiters: QueryWaiters::default(),
-            membership_version: AtomicU64::new(0),
+            membership_version: watch::Sender::new(0),
             messages: AtomicU64::new(0),
             undecryptable: AtomicU64::new(0),
             has_stopped: watch::Sender::new(false),
@@ -238,7 +242,12 @@ impl GossipHost {
 
     /// A number that changes whenever the membership does.
     pub(crate) fn membership_version(&self) -> u64 {
-        self.0.membership_version.load(Ordering::Acquire)
+        *self.0.membership_version.borrow()
+    }
+
+    /// Signals each change of that number.
+    pub(crate) fn membership_changes(&self) -> watch::Receiver<u64> {
+        self.0.membership_version.subscribe()
     }
 
     /// Runs a closure that reads the gossip membership.
@@ -323,7 +332,7 @@ impl GossipHost {
                 }
             }
             Output::Event(event) => {
-                self.0.membership_version.fetch_add(1, Ordering::Release);
+                self.0.membership_version.send_modify(|version| *version += 1);
                 events::log_membership_event(&event);
             }
             Output::Changed(topics) => self.0.waiters.wake(&topics),
@@ -392,70 +401,6 @@ impl GossipHost {
             }
         }
     }
-
-    /// Reads a request from another agent and responds to it.
-    async fn serve_peer_connection(self, stream: TcpStream, from: SocketAddr) {
-        let request = IncomingRequest::read(stream, &self.0.keys).await;
-        self.0.count_message(request.is_some());
-        let Some(request) = request else { return };
-        match request.kind {
-            RpcKind::Gossip => self.answer_gossip_request(request, from).await,
-            // This request may block for a long time, so run it in its own task. Otherwise it would
-            // occupy one of the connection slots that gossip needs.
-            RpcKind::PeerMessage => drop(tokio::spawn(async move {
-                if let Some(answer) = self.0.peer_inbox.dispatch(&request.payload).await {
-                    request.respond(&answer, &self.0.keys).await;
-                }
-            })),
-        }
-    }
-
-    /// Takes the receiver of requests from other agents. `None` if it has already been taken.
-    pub(crate) fn take_request_receiver(&self) -> Option<mpsc::Receiver<PendingPeerRequest>> {
-        self.0.peer_inbox.take_receiver()
-    }
-
-    /// Sends a request to another agent. `None` if that agent does not respond.
-    pub(crate) async fn send_peer_message(
-        &self,
-        to: SocketAddr,
-        message: &PeerRequestEnvelope,
-        within: Duration,
-    ) -> Option<Vec<u8>> {
-        let text = minicbor::to_vec(message).expect("memory never fails");
-        let answer = rpc::send_request(to, RpcKind::PeerMessage, &text, within, &self.0.keys).await;
-        answer.ok().map(Vec::from)
-    }
-
-    /// Applies an operator's command to this agent's keyring. Returns all keys, or the error.
-    pub(crate) async fn apply_keyring_command(
-        &self,
-        command: KeyringCommand,
-    ) -> Result<Vec<String>, String> {
-        let keys = self.0.keys.clone();
-        let obeyed = tokio::task::spawn_blocking(move || keys.apply_command(&command));
-        match obeyed.await {
-            Ok(result) => result.map_err(|error| error.to_string()),
-            Err(error) => Err(error.to_string()),
-        }
-    }
-
-    async fn answer_gossip_request(&self, request: IncomingRequest, from: SocketAddr) {
-        let (sender, answer) = oneshot::channel();
-        let call = {
-            let mut requests = self.0.lock_pending_requests();
-            requests.last += 1;
-            let call = CallId(requests.last);
-            requests.open.insert(call, sender);
-            call
-        };
-        self.feed_gossip(Input::Asked { call, from, bytes: request.payload.clone() });
-        let answer = tokio::time::timeout(ANSWER_MAX, answer).await;
-        self.0.lock_pending_requests().open.remove(&call);
-        if let Ok(Ok(bytes)) = answer {
-            request.respond(&bytes, &self.0.keys).await;
-        }
-    }
 }
 
 /// Counts of the messages received from other agents.
@@ -492,6 +437,4 @@ const _: () = assert!(keyring::SEAL <= swim::SEAL_MAX);
 const DATAGRAM_ROOM: usize = 2048;
 /// How many requests from other agents are served concurrently. Further requests wait.
 const QUESTIONS_MAX: usize = 256;
-/// How long the state machine may take to respond to a request.
-const ANSWER_MAX: Duration = Duration::from_secs(10);
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(5);

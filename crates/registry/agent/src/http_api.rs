@@ -2,13 +2,16 @@
 
 mod console;
 mod extra_endpoints;
+mod key_import;
 mod port;
+mod server_endpoints;
 mod stored_endpoints;
 
 use crate::agent::ControlRequest;
+use crate::cluster_view::{ClusterView, ClusterWatch};
 use crate::datacenters::{self, DatacenterRouter};
-use crate::ensemble::EnsembleClient;
 use crate::host::{GossipHost, ResolveMode, SaveScope};
+use crate::key_store::KeyStore;
 use crate::options::AgentOptions;
 use crate::waiters::QueryWaiter;
 use crate::{notes_endpoint, peer_requests};
@@ -29,8 +32,10 @@ pub(crate) struct HttpApi(Arc<HttpApiInner>);
 struct HttpApiInner {
     host: GossipHost,
     datacenters: DatacenterRouter,
-    /// The storage for keys, sessions and locks, if an ensemble is configured.
-    ensemble: Option<EnsembleClient>,
+    store: KeyStore,
+    cluster: ClusterWatch,
+    /// Whether the agent connects to servers with TLS.
+    has_server_tls: bool,
     /// The operator's rules for the HTTP ports.
     config: RwLock<Arc<crate::config::HttpApiConfig>>,
     /// When the WAN member list was last refreshed: the WAN pool's change counter, and the time in
@@ -49,7 +54,8 @@ struct HttpApiInner {
 impl HttpApi {
     pub(crate) fn new(
         datacenters: DatacenterRouter,
-        ensemble: Option<EnsembleClient>,
+        store: KeyStore,
+        cluster: ClusterWatch,
         control_requests: mpsc::UnboundedSender<ControlRequest>,
         options: &AgentOptions,
     ) -> HttpApi {
@@ -58,7 +64,9 @@ impl HttpApi {
         HttpApi(Arc::new(HttpApiInner {
             host,
             datacenters,
-            ensemble,
+            store,
+            cluster,
+            has_server_tls: options.config.rpc.is_required(),
             config,
             wan_members_refreshed,
             control_requests,
@@ -88,14 +96,7 @@ impl HttpApi {
             if let Err(response) = self.authorize_keyring(&request) {
                 return response;
             }
-            let token = Some(self.0.host.acl().effective_secret(request.token_secret()).to_owned());
-            let (method, target) = (method.to_owned(), target.to_owned());
-            let asked = peer_requests::ForwardedHttpRequest {
-                method,
-                target,
-                body: body.to_vec().into(),
-                token,
-            };
+            let asked = peer_requests::ForwardedHttpRequest::new(&request, &self.0.host.acl());
             if let Some(response) =
                 Box::pin(self.0.datacenters.forward_http(datacenter, asked)).await
             {
@@ -113,17 +114,18 @@ impl HttpApi {
         &self,
         request: &peer_requests::ForwardedHttpRequest,
     ) -> ApiResponse {
-        let peer_requests::ForwardedHttpRequest { method, target, body, token } = request;
-        match ApiRequest::new(method, target, body) {
-            Ok(request) => {
-                self.answer_locally(
-                    request.forwarded(token.as_deref()),
-                    Some(datacenters::WAIT_MAX),
-                )
-                .await
-            }
-            Err(response) => response,
+        let request = match request.to_request() {
+            Ok(request) => request,
+            Err(response) => return response,
+        };
+        if let Err(response) = self.require_more_than_gossip_key(&request) {
+            return response;
         }
+        self.answer_locally(request, Some(datacenters::WAIT_MAX)).await
+    }
+
+    fn cluster_view(&self) -> Arc<ClusterView> {
+        Arc::clone(&self.0.cluster.borrow())
     }
 
     /// The datacenter to forward a request to, or `None` if the request is for the local
@@ -183,7 +185,8 @@ impl HttpApi {
             match self.answer_or_wait(&request, &mut effects) {
                 Ok(response) if request.method == "GET" => return response,
                 Ok(response) => {
-                    return Box::pin(self.complete_write(effects)).await.err().unwrap_or(response);
+                    let completed = Box::pin(self.complete_write(&request, effects)).await;
+                    return completed.err().unwrap_or(response);
                 }
                 Err((place, until)) => {
                     let until = latest.map_or(until, |latest| until.min(latest));
@@ -200,6 +203,9 @@ impl HttpApi {
         request: &ApiRequest<'_>,
         within: Option<Duration>,
     ) -> Option<ApiResponse> {
+        if let Some(response) = self.answer_quorum_request(request).await {
+            return Some(response);
+        }
         let destination = request.destination();
         let is_shared = request.path.starts_with("/v1/catalog/")
             || matches!(destination, RequestDestination::Agent(AgentEndpoint::Notes, _));
@@ -216,8 +222,11 @@ impl HttpApi {
                 return Some(response);
             }
         }
-        if let Some(ensemble) = self.0.ensemble.as_ref().filter(|_| request.needs_token()) {
-            ensemble.look_up_token(request.token_secret()).await;
+        if let Some(response) = self.forward_to_server(request, within).await {
+            return Some(response);
+        }
+        if request.needs_token() {
+            self.0.store.look_up_token(host, request.token_secret()).await;
         }
         if let RequestDestination::Agent(endpoint, name) = destination {
             let response = self.answer_extra_endpoint(request, endpoint, name).await;
@@ -255,8 +264,12 @@ impl HttpApi {
     }
 
     /// Completes a write: saves it, and performs the side effects that the state machine cannot.
-    async fn complete_write(&self, effects: Vec<SideEffect>) -> Result<(), ApiResponse> {
-        let HttpApiInner { host, datacenters, ensemble, control_requests, .. } = &*self.0;
+    async fn complete_write(
+        &self,
+        request: &ApiRequest<'_>,
+        effects: Vec<SideEffect>,
+    ) -> Result<(), ApiResponse> {
+        let HttpApiInner { host, datacenters, control_requests, .. } = &*self.0;
         host.save_own_state(SaveScope::Records).await;
         for effect in effects {
             let pool = if matches!(effect, SideEffect::Join(_)) {
@@ -272,11 +285,7 @@ impl HttpApi {
                     }
                     tokio::spawn(pool.clone().join(vec![address], ResolveMode::Once));
                 }
-                SideEffect::ForceLeave(name) => {
-                    if let Some(ensemble) = ensemble {
-                        ensemble.end_sessions_of(&name, &datacenters.own).await;
-                    }
-                }
+                SideEffect::ForceLeave(name) => self.force_leave(&name, request).await?,
                 SideEffect::ForceLeaveWan(name) => {
                     pool.inspect(|pool| {
                         pool.feed_gossip(swim::Input::ForceLeave(name.as_str().into()))

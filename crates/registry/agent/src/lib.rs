@@ -16,14 +16,17 @@
 
 mod acl_files;
 mod acl_import;
+mod acl_passes;
 mod acl_warnings;
 mod agent;
 pub mod bridge;
 mod bridge_runner;
 mod clock;
+mod cluster_view;
 pub mod config;
 mod consul_bridge;
 mod consul_maintenance;
+mod consul_move;
 mod datacenters;
 mod definitions;
 mod dispatcher;
@@ -33,12 +36,14 @@ mod explain;
 mod host;
 mod http_api;
 mod key_rotation;
+mod key_store;
 mod notes_endpoint;
 mod options;
 mod peer_requests;
 mod ports;
 mod recursors;
 mod rpc;
+mod servers;
 mod settings;
 mod start;
 mod store;
@@ -50,9 +55,14 @@ pub use crate::bridge::BridgeTarget as Bridge;
 pub use acl_files::parse_rules;
 pub use acl_import::{AclImportReport, import_acls};
 pub use agent::{Agent, ControlRequest};
+pub use consul_move::{ConsulExport, export_consul, import_consul};
+pub use ensemble::check_ensemble_acls;
 pub use explain::{InstanceExplanation, ReasonJson};
 pub use host::GossipHost;
 pub use keyring::{InvalidKeyError, KEY, KeyFileError, Keyring};
 pub use options::{AgentOptions, EnsembleCredentials, GossipPool, WanOptions};
+pub use servers::{
+    MemberFailure, MemberRunner, RunningMember, ServerStatusReader, member_config_path,
+};
 pub use start::{StartError, new_id};
 pub use web::percent_encode;

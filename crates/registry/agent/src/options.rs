@@ -2,14 +2,17 @@
 
 mod from_consul;
 
-use crate::config::{Config, Secret};
+use crate::config::{Config, PortSetting, Secret};
 use crate::datacenters::DATACENTER_TAG;
+use crate::servers::MemberRunner;
 use keyring::Keyring;
 use quorate_client::{Builder, Client, Properties};
 use registry::model::AgentApi;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
 
 /// The settings of an agent.
 #[derive(Clone, Debug)]
@@ -59,6 +62,8 @@ pub struct AgentOptions {
     pub ensemble: Option<String>,
     /// How the agent authenticates to the ensemble.
     pub login: EnsembleCredentials,
+    /// Runs the Raft member of a [server](AgentOptions::is_server).
+    pub member_runner: Option<Arc<dyn MemberRunner>>,
     /// The settings from Consul's configuration files and flags. If a setting also has its own
     /// field in `AgentOptions`, the agent uses only that field: see [`AgentOptions::from_consul`].
     pub config: Config,
@@ -109,6 +114,7 @@ impl AgentOptions {
             bridges: Vec::new(),
             ensemble: None,
             login: EnsembleCredentials::default(),
+            member_runner: None,
             config: Config::default(),
         }
     }
@@ -151,7 +157,44 @@ impl AgentOptions {
         let can_protect = !self.config.quorate.ensemble_acl.is_empty()
             || !self.login.identities.is_empty()
             || self.login.properties.as_ref().is_some_and(Properties::has_login);
-        self.ensemble.is_some() && can_protect
+        self.is_server() || (self.ensemble.is_some() && can_protect)
+    }
+
+    /// Whether the agent runs a Raft member.
+    #[must_use]
+    pub fn is_server(&self) -> bool {
+        self.config.server && self.config.quorate.embedded_ensemble
+    }
+
+    pub(crate) fn raft_port(&self) -> u16 {
+        match self.config.ports.server {
+            Some(PortSetting::Number(port)) => port,
+            Some(PortSetting::Disabled) | None => RAFT_PORT,
+        }
+    }
+
+    /// How long sessions outlive their agent.
+    pub(crate) fn session_grace(&self) -> Duration {
+        self.config.quorate.session_grace.unwrap_or(SESSION_GRACE)
+    }
+
+    /// Whether the agent has no ensemble, and is in a cluster that may have servers.
+    pub(crate) fn may_forward(&self) -> bool {
+        let may_have_servers = self.config.quorate.embedded_ensemble || !self.join.is_empty();
+        self.ensemble.is_none() && !self.is_server() && may_have_servers
+    }
+
+    /// How many servers or agents begin a new cluster.
+    pub(crate) fn expected_founders(&self) -> Option<usize> {
+        let count = self.config.bootstrap_expect.filter(|count| *count > 0);
+        count.or(self.config.bootstrap.then_some(1)).map(|count| count as usize)
+    }
+
+    /// Whether the bridge to Consul forwards keys. `None` if the operator has not decided.
+    pub(crate) fn forwards_keys_to_consul(&self) -> Option<bool> {
+        let bridge = &self.config.quorate.consul_bridge;
+        bridge.url.as_ref()?;
+        bridge.forward_keys.or(self.is_server().then_some(true))
     }
 
     /// The port that an agent with this advertised address offers for the service `consul`: the
@@ -186,6 +229,12 @@ impl AgentOptions {
         }
     }
 }
+
+/// As in Consul.
+pub(crate) const RAFT_PORT: u16 = 8300;
+/// The default ZooKeeper session timeout. Consul sessions that depend on `serfHealth` survive this
+/// long while the agent is down or disconnected. A restart or a leader election takes less time.
+const SESSION_GRACE: Duration = Duration::from_secs(20);
 
 #[cfg(test)]
 mod tests {

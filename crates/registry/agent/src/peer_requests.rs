@@ -1,5 +1,7 @@
 //! Requests that agents send to each other above the gossip layer. Each uses its own connection.
 
+use consul::acl::TokenStore;
+use consul::{ApiRequest, ApiResponse};
 use keyring::KeyringCommand;
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
@@ -43,6 +45,10 @@ pub(crate) enum PeerRequest {
     /// Responds as soon as the receiver has all notes that this token covers.
     #[n(5)]
     AwaitNotes(#[n(0)] CausalSession),
+    /// Passes a request for keys or sessions to the receiver's bridge to Consul. The response is a
+    /// [`ForwardedResponse`](crate::datacenters::ForwardedResponse).
+    #[n(6)]
+    ConsulKeys(#[n(0)] ForwardedHttpRequest),
 }
 
 /// A forwarded HTTP request.
@@ -57,6 +63,24 @@ pub(crate) struct ForwardedHttpRequest {
     /// The client's ACL token. The agent that answers the request checks it.
     #[n(3)]
     pub(crate) token: Option<String>,
+}
+
+impl ForwardedHttpRequest {
+    /// The request for another agent. It names the token, or that agent would apply its own default.
+    pub(crate) fn new(request: &ApiRequest<'_>, tokens: &TokenStore) -> ForwardedHttpRequest {
+        ForwardedHttpRequest {
+            method: request.method.to_owned(),
+            target: request.target(),
+            body: request.body.to_vec().into(),
+            token: Some(tokens.effective_secret(request.token_secret()).to_owned()),
+        }
+    }
+
+    /// The request as the receiver handles it.
+    pub(crate) fn to_request(&self) -> Result<ApiRequest<'_>, ApiResponse> {
+        let request = ApiRequest::new(&self.method, &self.target, &self.body)?;
+        Ok(request.forwarded(self.token.as_deref()))
+    }
 }
 
 /// A forwarded DNS query.

@@ -3,6 +3,9 @@
 //! ```text
 //! | length of the message 3 | kind 1 | the message, encrypted |   little-endian
 //! ```
+//!
+//! A connection to a server begins with such a header too, and then has
+//! [its own frames](crate::servers).
 
 use bytes::Bytes;
 use keyring::{Keyring, MessagePurpose};
@@ -20,6 +23,41 @@ pub(crate) enum RpcKind {
     Gossip = 0,
     /// A request for the components above gossip: see [`crate::peer_requests`].
     PeerMessage = 1,
+}
+
+/// How a connection to a server continues after its header.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ServerTransport {
+    Tcp = 2,
+    Tls = 3,
+}
+
+impl ServerTransport {
+    pub(crate) fn header(self) -> [u8; 4] {
+        [0, 0, 0, self as u8]
+    }
+}
+
+/// What another agent has opened a connection for.
+pub(crate) enum IncomingConnection {
+    Request(IncomingRequest),
+    ToServer(TcpStream, ServerTransport),
+}
+
+impl IncomingConnection {
+    /// Reads the beginning of a connection. `None` if a request cannot be decrypted or does not
+    /// arrive in time.
+    pub(crate) async fn read(mut stream: TcpStream, keys: &Keyring) -> Option<IncomingConnection> {
+        let head = timeout(IO_TIMEOUT, stream.read_u32_le()).await.ok()?.ok()?;
+        for transport in [ServerTransport::Tcp, ServerTransport::Tls] {
+            if head.to_le_bytes() == transport.header() {
+                return Some(IncomingConnection::ToServer(stream, transport));
+            }
+        }
+        let (kind, sealed) = timeout(IO_TIMEOUT, read_frame(&mut stream, head)).await.ok()?.ok()?;
+        let payload = keys.open(kind.encryption_purpose(), &sealed)?.into();
+        Some(IncomingConnection::Request(IncomingRequest { stream, sealed, kind, payload }))
+    }
 }
 
 impl RpcKind {
@@ -54,7 +92,8 @@ pub(crate) async fn send_request(
     let exchange = async {
         let sealed = keys.seal(kind.encryption_purpose(), question);
         write_frame(&mut stream, kind, &sealed).await.ok()?;
-        let (_, answer) = read_frame(&mut stream).await.ok()?;
+        let head = stream.read_u32_le().await.ok()?;
+        let (_, answer) = read_frame(&mut stream, head).await.ok()?;
         keys.open(MessagePurpose::Answer(&sealed), &answer)
     };
     let answer = timeout_at(end, exchange).await.ok().flatten();
@@ -70,14 +109,6 @@ pub(crate) struct IncomingRequest {
 }
 
 impl IncomingRequest {
-    /// Reads the request of a new connection. `None` if it cannot be decrypted or does not arrive
-    /// in time.
-    pub(crate) async fn read(mut stream: TcpStream, keys: &Keyring) -> Option<IncomingRequest> {
-        let (kind, sealed) = timeout(IO_TIMEOUT, read_frame(&mut stream)).await.ok()?.ok()?;
-        let payload = keys.open(kind.encryption_purpose(), &sealed)?.into();
-        Some(IncomingRequest { stream, sealed, kind, payload })
-    }
-
     /// Sends the response.
     pub(crate) async fn respond(mut self, answer: &[u8], keys: &Keyring) {
         let answer = keys.seal(MessagePurpose::Answer(&self.sealed), answer);
@@ -97,9 +128,8 @@ async fn write_frame(stream: &mut TcpStream, kind: RpcKind, message: &[u8]) -> i
     stream.write_all(&frame).await
 }
 
-/// Reads a frame. The buffer grows with the bytes received, not with the declared length.
-async fn read_frame(stream: &mut TcpStream) -> io::Result<(RpcKind, Vec<u8>)> {
-    let head = stream.read_u32_le().await?;
+/// Reads the rest of a frame. The buffer grows with the bytes received, not with the declared length.
+async fn read_frame(stream: &mut TcpStream, head: u32) -> io::Result<(RpcKind, Vec<u8>)> {
     let kind = match head >> 24 {
         0 => RpcKind::Gossip,
         1 => RpcKind::PeerMessage,

@@ -3,9 +3,10 @@
 //! The agent uses this code at startup and for a reload, and so does `quorate agent validate`. A
 //! reload applies the result only if all of it is valid.
 
-use crate::config::{DefinitionKind, TlsVersion};
+use crate::config::{DefinitionKind, HttpsConfig, TlsVersion};
 use crate::options::AgentOptions;
 use crate::recursors::Recursors;
+use crate::servers::{ServerAcceptor, ServerDialer};
 use crate::start::{StartError, random_seeded_rng};
 use crate::{acl_files, consul_bridge, definitions};
 use agent_core::{FileRegistration, ReloadableConfig};
@@ -36,6 +37,13 @@ impl AgentOptions {
         consul_bridge::build_consul_client(&self.config.quorate.consul_bridge)?;
         crate::watches::validate_filter(&self.config.watches)?;
         self.ensemble_acl()?;
+        self.validate_store().map_err(|text| StartError::Invalid(text.to_owned()))?;
+        if self.config.quorate.embedded_ensemble {
+            ServerDialer::new(self).open_tls().map_err(StartError::Invalid)?;
+        }
+        if self.is_server() {
+            ServerAcceptor::new(self).map_err(StartError::Invalid)?;
+        }
         match (&self.ensemble, self.bridges.first()) {
             (Some(name), _) => name
                 .parse::<quorate_client::ConnectString>()
@@ -46,13 +54,62 @@ impl AgentOptions {
         }
     }
 
+    fn validate_store(&self) -> Result<(), &'static str> {
+        if self.config.quorate.embedded_ensemble && self.ensemble.is_some() {
+            return Err(
+                "--embedded-ensemble and --ensemble would give the keys two homes: choose one",
+            );
+        }
+        if self.is_server() && self.data.is_none() {
+            return Err("a server with --embedded-ensemble needs data_dir, and cannot have -dev");
+        }
+        let has_store = self.is_server() || self.ensemble.is_some();
+        if self.forwards_keys_to_consul() == Some(true) && !has_store {
+            return Err(
+                "quorate.consul_bridge.forward_keys: run the bridge on a server, or on an \
+                        agent with an ensemble",
+            );
+        }
+        Ok(())
+    }
+
+    /// The settings that are valid, but unsafe or probably not meant.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<&'static str> {
+        let mut warnings = Vec::new();
+        let config = &self.config;
+        let has_store = self.is_server() || self.ensemble.is_some();
+        if config.server && !has_store && !config.dev {
+            warnings.push(
+                "server: this agent stores no keys, sessions or ACLs: start the servers with \
+                 --embedded-ensemble, or set quorate.embedded_ensemble",
+            );
+        }
+        let has_tls = config.rpc.is_required() || !self.https.is_empty();
+        let is_link_encrypted = self.login.properties.as_ref().is_some_and(|it| it.tls.is_some());
+        if self.ensemble.is_some() && has_tls && !is_link_encrypted {
+            warnings.push(
+                "TLS is configured, but keys and token secrets travel to the ensemble in plain text: \
+                 set zookeeper.client.secure=true in quorate.ensemble_client_config",
+            );
+        }
+        let has_bridge = config.quorate.consul_bridge.url.is_some();
+        if has_bridge && has_store && self.forwards_keys_to_consul().is_none() {
+            warnings.push(
+                "quorate.consul_bridge: Consul and the ensemble have separate keys: set forward_keys \
+                 to true, or to false if no key or lock is used on both sides",
+            );
+        }
+        warnings
+    }
+
     pub(crate) fn reloadable_settings(&self) -> Result<ReloadableSettings, StartError> {
         if !(1..=swim::NAME_MAX).contains(&self.name.len()) {
             let text = format!("a node name must have 1 to {} bytes", swim::NAME_MAX);
             return Err(StartError::Invalid(text));
         }
         let acl = acl_files::load_acl(&self.config, &self.name).map_err(StartError::Invalid)?;
-        if !self.protects_znodes() {
+        if !self.protects_znodes() && !self.may_forward() {
             acl_files::require_own_tokens(&acl).map_err(StartError::Invalid)?;
         }
         let wide = self.wan.as_ref().and(self.config.serf_wan);
@@ -126,26 +183,34 @@ impl AgentOptions {
             return Ok(None);
         }
         let https = &self.config.https;
-        let mut authorities: Vec<PathBuf> = https.ca_file.iter().cloned().collect();
-        if let Some(directory) = &https.ca_path {
-            let failed =
-                |error| StartError::Definition(directory.display().to_string(), format!("{error}"));
-            let entries = std::fs::read_dir(directory).map_err(failed)?.flatten();
-            authorities.extend(entries.map(|entry| entry.path()).filter(|path| path.is_file()));
-        }
-        let verifies = https.verify_incoming == Some(true);
-        let mut options = tls::Options {
-            key_store: pem_store(https.cert_file.iter().chain(&https.key_file)),
-            trust_store: pem_store(authorities.iter()).filter(|_| verifies),
-            client_auth: if verifies { ClientAuth::Need } else { ClientAuth::None },
-            reload: true,
-            ..tls::Options::default()
-        };
-        if https.min_version == Some(TlsVersion::Tls13) {
-            options.versions = vec![Version::Tls13];
+        let mut options = tls_options(https)?;
+        if https.verify_incoming != Some(true) {
+            options.trust_store = None;
+            options.client_auth = ClientAuth::None;
         }
         Ok(Some(tls::Server::open(options).map_err(web::PortSecurityError::from)?))
     }
+}
+
+/// The options for these files. They are reloaded when they change.
+pub(crate) fn tls_options(config: &HttpsConfig) -> Result<tls::Options, StartError> {
+    let mut authorities: Vec<PathBuf> = config.ca_file.iter().cloned().collect();
+    if let Some(directory) = &config.ca_path {
+        let failed =
+            |error| StartError::Definition(directory.display().to_string(), format!("{error}"));
+        let entries = std::fs::read_dir(directory).map_err(failed)?.flatten();
+        authorities.extend(entries.map(|entry| entry.path()).filter(|path| path.is_file()));
+    }
+    let mut options = tls::Options {
+        key_store: pem_store(config.cert_file.iter().chain(&config.key_file)),
+        trust_store: pem_store(authorities.iter()),
+        reload: true,
+        ..tls::Options::default()
+    };
+    if config.min_version == Some(TlsVersion::Tls13) {
+        options.versions = vec![Version::Tls13];
+    }
+    Ok(options)
 }
 
 /// A store that consists of these PEM files.

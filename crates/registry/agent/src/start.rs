@@ -86,8 +86,7 @@ pub(crate) fn build_core(
     };
     let id = options.config.node_id.clone().unwrap_or_else(|| node_id(&options.name));
     let (tags, datacenter) = (options.tags.clone(), options.datacenter.clone());
-    let founders = options.config.bootstrap_expect.filter(|count| *count > 0);
-    let founders = founders.or(options.config.bootstrap.then_some(1)).map(|count| count as usize);
+    let founders = options.expected_founders();
     let expected_peers = match options.pool {
         GossipPool::Lan => ExpectedPeers { unresolved: options.join.len(), founders },
         // No client queries the registry of the WAN pool.

@@ -19,9 +19,7 @@ pub(crate) struct DataDir(PathBuf);
 impl DataDir {
     /// Opens the directory, creating it if necessary.
     pub(crate) fn open(directory: &Path) -> io::Result<DataDir> {
-        let is_consuls = directory.join("node-id").exists();
-        let directory =
-            if is_consuls { dir_in_consul_data_dir(directory) } else { directory.to_owned() };
+        let directory = own_directory(directory);
         fs::create_dir_all(&directory)?;
         Ok(DataDir(directory))
     }
@@ -92,6 +90,16 @@ impl DataDir {
         self.replace_file(REGISTRY_FILE, &snapshot.encode())
     }
 
+    /// Whether this agent's cluster has had servers. The agent then accepts the tokens in its saved
+    /// copy before it has found the servers again.
+    pub(crate) fn has_seen_servers(&self) -> bool {
+        self.0.join(HAS_SERVERS_FILE).exists()
+    }
+
+    pub(crate) fn save_servers_seen(&self) -> io::Result<()> {
+        self.replace_file(HAS_SERVERS_FILE, b"")
+    }
+
     /// The agent's copy of the ACLs in the ensemble.
     pub(crate) fn load_acl_copy(&self, datacenter: &str) -> Option<StoredAcls> {
         self.read_optional_file(ACLS_FILE, |bytes| StoredAcls::decode_copy(datacenter, bytes))
@@ -127,6 +135,12 @@ impl DataDir {
     }
 }
 
+/// Where an agent keeps its files if it is given this directory, which may be Consul's.
+pub(crate) fn own_directory(given: &Path) -> PathBuf {
+    let is_consuls = given.join("node-id").exists();
+    if is_consuls { dir_in_consul_data_dir(given) } else { given.to_owned() }
+}
+
 /// The directory that the agent uses inside Consul's data directory. This is a subdirectory,
 /// because some of the agent's files have the same names as Consul's, and Consul's files must stay
 /// usable for a rollback. If `data_dir` already belongs to a Quorate agent, it is used directly.
@@ -145,6 +159,7 @@ const LOCAL_STATE_FILE: &str = "local";
 const REGISTRY_FILE: &str = "registry";
 const OWN_RECORDS_FILE: &str = "own";
 const ACLS_FILE: &str = "acls";
+const HAS_SERVERS_FILE: &str = "has-servers";
 const CHECKS_FILE: &str = "checks";
 
 #[cfg(test)]

@@ -23,8 +23,8 @@ pub(crate) use endpoints::{describe_own_token, set_agent_token};
 pub use fetch::{AclFetch, AclFetchStep, AclHead, AclUpdate};
 pub use fields::is_uuid;
 pub use policy::{AccessLevel, Policy, ResourceKind};
-pub use records::RESERVED_ID_PREFIX;
 pub(crate) use records::RecordKind;
+pub use records::{MANAGEMENT_POLICY_ID, RESERVED_ID_PREFIX};
 pub(crate) use request::AclAction;
 pub use request::{AclRequest, IMPORT_PARAMETER, bootstrap_refusal};
 pub use rules::TokenPermissions;
@@ -234,6 +234,24 @@ impl TokenStore {
             || self.tokens.values().any(|it| it.rules.token_name() != RECOVERY_TOKEN)
     }
 
+    /// What a server sends to an agent whose copy has this revision: the changed records without
+    /// their secrets, and the hash of the server's `initial_management`. `None` until the server
+    /// has read the ensemble.
+    #[must_use]
+    pub fn update_for_agent(&self, revision: Option<u64>) -> Option<AclUpdate> {
+        let stored = self.stored.as_ref()?;
+        let mut update = stored.update_since(revision)?;
+        let mut management = None;
+        for (id, token) in &self.tokens {
+            // An import from Consul stores this token too, and a copy has one record for a secret.
+            if token.rules.token_name() == MANAGEMENT_TOKEN && stored.token(id).is_none() {
+                management = Some(records::server_management_token(*id));
+            }
+        }
+        update.records.insert(RecordKind::Token.znode_name(records::SERVER_TOKEN_ID), management);
+        Some(update)
+    }
+
     /// Replaces one of the agent's own tokens. An empty secret removes it.
     pub fn set_agent_token(&mut self, kind: AgentTokenKind, secret: &str, node: &str) {
         let secret = Some(secret).filter(|secret| !secret.is_empty());
@@ -345,9 +363,9 @@ pub const READ_ONLY_POLICY: &str = "builtin/global-read-only";
 pub const ANONYMOUS_TOKEN: &str = "anonymous";
 static ANONYMOUS_HASH: LazyLock<TokenId> = LazyLock::new(|| hash_secret(ANONYMOUS_TOKEN));
 /// Why an agent cannot serve the ACL API.
-pub const NO_ACL_STORE: &str = "this agent cannot store ACLs: give it an ensemble (quorate.ensemble) \
-    and a login (quorate.ensemble_auth_file), which keeps the ensemble's other clients from reading \
-    and changing the tokens. Or define the tokens in quorate.acl_files";
+pub const NO_ACL_STORE: &str = "this agent cannot store ACLs: start the agents that have \
+    server = true with --embedded-ensemble, or give this one an ensemble (quorate.ensemble) and a \
+    login (quorate.ensemble_auth_file). Or define the tokens in quorate.acl_files";
 /// The name of the token that may operate one agent.
 pub const RECOVERY_TOKEN: &str = "agent_recovery";
 /// The name of the token with all permissions. Usually only some agents have it.

@@ -54,3 +54,12 @@ pub struct GossipMember {
     /// The tags that it advertises.
     pub tags: BTreeMap<String, String>,
 }
+
+impl GossipMember {
+    pub(crate) fn is_server(&self) -> bool {
+        self.tags.get(SERVER_ROLE.0).is_some_and(|role| role == SERVER_ROLE.1)
+    }
+}
+
+/// The tag and the value by which Consul's clients recognize a server.
+pub const SERVER_ROLE: (&str, &str) = ("role", "consul");

@@ -4,9 +4,11 @@ use crate::acl::{ANONYMOUS_TOKEN, AgentTokenKind};
 use base::Time;
 use bytes::Bytes;
 use health::CheckDefinition;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC};
 use registry::WatchTopic;
 use registry::model::Status;
 use std::borrow::Cow;
+use std::time::Duration;
 
 /// An HTTP request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +29,8 @@ pub struct ApiRequest<'a> {
     /// Whether the request is from one of the operator's definition files. Only such requests may
     /// define script checks, and they need no token.
     pub is_from_config: bool,
+    /// The agent that has forwarded the request to this server. New sessions belong to it.
+    pub origin: Option<&'a str>,
 }
 
 impl<'a> ApiRequest<'a> {
@@ -59,6 +63,7 @@ impl<'a> ApiRequest<'a> {
             token: None,
             until: None,
             is_from_config: false,
+            origin: None,
         })
     }
 
@@ -70,6 +75,18 @@ impl<'a> ApiRequest<'a> {
             token: token.filter(|token| !token.is_empty()).or(Some(ANONYMOUS_TOKEN)),
             ..self
         }
+    }
+
+    /// The encoded path and query, for passing the request on.
+    #[must_use]
+    pub fn target(&self) -> String {
+        let encode = |text| percent_encoding::utf8_percent_encode(text, ENCODED_IN_TARGET);
+        let mut target = encode(&self.path).to_string();
+        for (at, (name, value)) in self.query.iter().enumerate() {
+            let separator = if at == 0 { '?' } else { '&' };
+            target.push_str(&format!("{separator}{}={}", encode(name), encode(value)));
+        }
+        target
     }
 
     /// The secret of the request's ACL token, if it has one.
@@ -99,6 +116,17 @@ impl<'a> ApiRequest<'a> {
             ["/v1/health/", "/v1/catalog/", "/v1/coordinate/", "/v1/status/", "/v1/quorate/"];
         (self.method == "GET" && reads.iter().any(|prefix| self.path.starts_with(prefix)))
             || self.path == "/v1/catalog/deregister"
+    }
+
+    /// Shortens the `wait` of a blocking query, so that it ends within `limit` despite its jitter.
+    pub fn limit_wait(&mut self, limit: Duration) {
+        let limit = limit * 16 / 17;
+        let nanos = self.parameter("wait").and_then(crate::go_duration::parse).unwrap_or(0);
+        let is_short = nanos > 0 && u128::from(nanos.unsigned_abs()) <= limit.as_nanos();
+        if self.has_parameter("index") && !is_short {
+            self.query.retain(|(name, _)| name != "wait");
+            self.query.push(("wait".into(), format!("{}ms", limit.as_millis()).into()));
+        }
     }
 
     /// Whether a query parameter is present, with any value.
@@ -224,6 +252,9 @@ pub fn percent_decode(text: &str, is_query: bool) -> Option<Cow<'_, str>> {
     percent_encoding::percent_decode_str(text).decode_utf8().ok()
 }
 
+const ENCODED_IN_TARGET: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'.').remove(b'_');
+
 #[cfg(test)]
 mod tests {
     use super::ApiRequest;
@@ -235,6 +266,7 @@ mod tests {
         assert_eq!(request.path, "/v1/health/service/a/b+c");
         let pairs = [("passing", ""), ("filter", "\"x y\" in Service.Tags"), ("tag", "")];
         assert_eq!(request.query, pairs.map(|(name, value)| (name.into(), value.into())));
+        assert_eq!(ApiRequest::new("GET", &request.target(), b"").unwrap(), request);
     }
 
     #[test]

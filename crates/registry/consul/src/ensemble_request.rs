@@ -5,6 +5,7 @@
 //! the methods of [`EnsembleRequest`] build the response. The host program owns the connection to
 //! the ensemble.
 
+pub(crate) mod import;
 mod json_types;
 pub(crate) mod keys;
 pub(crate) mod sessions;

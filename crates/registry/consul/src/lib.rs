@@ -50,17 +50,18 @@ mod rejection;
 mod routes;
 mod unsupported;
 
-pub use agent_info::{AgentInfo, GossipMember};
+pub use agent_info::{AgentInfo, GossipMember, SERVER_ROLE};
 pub use api::ApiContext;
 pub use cache::ResponseBodyCache;
 pub use contract::{ApiRequest, ApiResponse, ResponseOrWait, SideEffect, percent_decode};
+pub use ensemble_request::import::{ConsulKey, ConsulSession, ImportBatch};
 pub use ensemble_request::{
     BlockingQueryParams, EnsembleAction, EnsembleRequest, SessionSelector, body_too_large_response,
 };
 pub use external::datacenter_in_body;
 pub use filter::{Filter, FilterError};
 pub use options::no_path_to_dc_response;
-pub use routes::{AgentEndpoint, KEYRING_PATH, RequestDestination};
+pub use routes::{AgentEndpoint, IMPORT_PATH, KEYRING_PATH, QuorumEndpoint, RequestDestination};
 
 #[cfg(test)]
 mod tests;

@@ -34,7 +34,7 @@ pub(crate) fn describe_self(
             "NodeName": agent_info.name,
             "NodeID": agent_info.id,
             "Revision": "",
-            "Server": false,
+            "Server": member.is_some_and(GossipMember::is_server),
             "Version": format!("{REPORTED_CONSUL_VERSION}+quorate.{}", agent_info.version),
             "BuildDate": "1970-01-01T00:00:00Z",
         },
@@ -64,7 +64,7 @@ pub(crate) fn list_members(
     request.unindexed_reply(&shapes.collect::<Vec<_>>())
 }
 
-/// Returns this agent's own address. There is no leader, but clients use this endpoint to test
+/// Returns this agent's own address. Without servers there is no leader, but clients use this endpoint to test
 /// whether the service is available.
 pub(crate) fn status_leader(
     api: &mut ApiContext<'_>,

@@ -8,8 +8,8 @@ mod table;
 #[cfg(test)]
 mod tests;
 
-pub use table::KEYRING_PATH;
 pub(crate) use table::ROUTES;
+pub use table::{IMPORT_PATH, KEYRING_PATH};
 
 use crate::acl::{AclAction, RecordKind};
 use crate::api::{ApiContext, RoutedRequest};
@@ -46,6 +46,22 @@ pub enum AgentEndpoint {
     ServiceSummary,
     /// Why each instance of the named service is or is not offered to clients.
     ExplainService,
+    /// The import of Consul's keys and sessions.
+    Import,
+}
+
+/// An endpoint that servers answer from their Raft member. Without servers, a host passes the
+/// request to its [destination](ApiRequest::destination).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum QuorumEndpoint {
+    /// The leader's address.
+    Leader,
+    /// The voters' addresses.
+    Peers,
+    /// `consul operator raft list-peers`.
+    Configuration,
+    /// `consul operator raft remove-peer`.
+    RemovePeer,
 }
 
 /// One row of the routing table.
@@ -99,6 +115,18 @@ pub(crate) struct RouteMatch<'p> {
 }
 
 impl ApiRequest<'_> {
+    /// What the request asks of the servers' quorum, if anything.
+    #[must_use]
+    pub fn quorum_endpoint(&self) -> Option<QuorumEndpoint> {
+        match (self.method, &*self.path) {
+            ("GET", "/v1/status/leader") => Some(QuorumEndpoint::Leader),
+            ("GET", "/v1/status/peers") => Some(QuorumEndpoint::Peers),
+            ("GET", "/v1/operator/raft/configuration") => Some(QuorumEndpoint::Configuration),
+            ("DELETE", "/v1/operator/raft/peer") => Some(QuorumEndpoint::RemovePeer),
+            _ => None,
+        }
+    }
+
     /// Where the host must pass this request.
     #[must_use]
     pub fn destination(&self) -> RequestDestination<'_> {

@@ -36,8 +36,8 @@ impl MissingFeature {
     pub(crate) fn advice(self) -> &'static str {
         match self {
             MissingFeature::Ensemble => {
-                "keys, sessions and locks need a quorum, which agents do not have: run an \
-                 ensemble (`quorate serve`), and start this agent with `--ensemble HOST:PORT`"
+                "keys, sessions and locks need a quorum: start the agents that have server = true \
+                 with `--embedded-ensemble`, or give this agent `--ensemble HOST:PORT`"
             }
             MissingFeature::Locks => {
                 "locks and semaphores are built on keys and sessions: PUT \
@@ -71,7 +71,8 @@ impl MissingFeature {
                  ensemble, so use `quorate backup` and `quorate restore`"
             }
             MissingFeature::RaftOperations => {
-                "agents have no Raft servers to operate: use `quorate ensemble` for the ensemble"
+                "this operation is not supported: agents with `--embedded-ensemble` list and \
+                 remove Raft peers, and `quorate ensemble status` shows their health"
             }
             MissingFeature::AgentInternals => {
                 "use this agent's own tools to see its state and its log"

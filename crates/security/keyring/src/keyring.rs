@@ -188,6 +188,15 @@ impl Keyring {
         self.keys().is_empty()
     }
 
+    /// A secret for another purpose from each key, the primary key's first. It does not reveal the
+    /// key.
+    #[must_use]
+    pub fn derive_secrets(&self, purpose: &str) -> Vec<[u8; KEY]> {
+        let derive =
+            |key: &ClusterKey| Sha256::new().chain_update(purpose).chain_update(key.secret);
+        self.keys().iter().map(|key| derive(key).finalize().into()).collect()
+    }
+
     /// The current keys.
     pub(crate) fn keys(&self) -> RwLockReadGuard<'_, Vec<ClusterKey>> {
         self.0.keys.read().unwrap_or_else(PoisonError::into_inner)

@@ -27,4 +27,4 @@ pub use guard::{
     DatagramCipher, DecryptedDatagram, DropCounts, DropReason, OVERHEAD_MAX, ProcessRunId,
 };
 pub use keyring::{InvalidKeyError, KEY, KeyFileError, Keyring, KeyringCommand, KeyringError};
-pub use messages::{MessagePurpose, SEAL};
+pub use messages::{MessagePurpose, SEAL, unique_prefix};

@@ -23,6 +23,11 @@ pub enum MessagePurpose<'a> {
     /// A response. Holds the first bytes of the encrypted request, which identify that request
     /// uniquely.
     Answer(&'a [u8]),
+    /// A message from an agent to its server. Holds the previous message of their connection, so
+    /// that it cannot be replayed.
+    ToServer(&'a [u8]),
+    /// A message in the other direction.
+    FromServer(&'a [u8]),
 }
 
 impl Keyring {
@@ -63,11 +68,17 @@ impl MessagePurpose<'_> {
             MessagePurpose::Datagram => b"datagram".to_vec(),
             MessagePurpose::Question => b"question".to_vec(),
             MessagePurpose::Letter => b"letter".to_vec(),
-            MessagePurpose::Answer(request) => {
-                [b"answer", &request[..request.len().min(UNIQUE_PREFIX_LEN)]].concat()
-            }
+            MessagePurpose::Answer(request) => [b"answer", unique_prefix(request)].concat(),
+            MessagePurpose::ToServer(last) => [b"to server", unique_prefix(last)].concat(),
+            MessagePurpose::FromServer(last) => [b"from server", unique_prefix(last)].concat(),
         }
     }
+}
+
+/// The bytes that identify an encrypted message.
+#[must_use]
+pub fn unique_prefix(sealed: &[u8]) -> &[u8] {
+    &sealed[..sealed.len().min(UNIQUE_PREFIX_LEN)]
 }
 
 const NONCE_LEN: usize = 24;

@@ -113,7 +113,7 @@ impl Client {
     /// If the connection fails, or the server is silent for `silence_max`.
     pub async fn fetch(
         &self,
-        request: Request<String>,
+        request: Request<impl Into<axum::body::Body>>,
         silence_max: Duration,
     ) -> io::Result<Response<Vec<u8>>> {
         let (head, body) = self.connect_and_send(request, silence_max).await?.into_parts();
@@ -124,7 +124,7 @@ impl Client {
 
     async fn connect_and_send(
         &self,
-        request: Request<String>,
+        request: Request<impl Into<axum::body::Body>>,
         silence_max: Duration,
     ) -> io::Result<Response<Incoming>> {
         let request =
@@ -132,10 +132,10 @@ impl Client {
         timeout(silence_max, self.connections.send_once(request)).await?
     }
 
-    fn add_base_url_and_headers(
+    fn add_base_url_and_headers<B>(
         &self,
-        mut request: Request<String>,
-    ) -> Result<Request<String>, Box<dyn Error>> {
+        mut request: Request<B>,
+    ) -> Result<Request<B>, Box<dyn Error>> {
         let target = format!("{}{}", self.url.path().trim_end_matches('/'), request.uri());
         let mut url = self.url.clone().into_parts();
         url.path_and_query = Some(target.parse()?);

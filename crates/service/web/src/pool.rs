@@ -1,5 +1,6 @@
 //! hyper-util's HTTP/1.1 client and connection pool, over connections that the caller opens.
 
+use axum::body::Body;
 use axum::http::{Extensions, Request, Response, Uri};
 use hyper::body::Incoming;
 use hyper_util::client::legacy::connect::{Connected, Connection};
@@ -23,7 +24,7 @@ impl<S: AsyncRead + AsyncWrite + Send + Unpin> ConnectionIo for S {}
 #[derive(Debug)]
 pub struct ConnectionPool {
     pooled: Client<Connector, String>,
-    unpooled: Client<Connector, String>,
+    unpooled: Client<Connector, Body>,
 }
 
 impl ConnectionPool {
@@ -47,8 +48,11 @@ impl ConnectionPool {
     ///
     /// # Errors
     /// If there is no response.
-    pub async fn send_once(&self, request: Request<String>) -> io::Result<Response<Incoming>> {
-        self.unpooled.request(request).await.map_err(|error| cause_of(&error))
+    pub async fn send_once(
+        &self,
+        request: Request<impl Into<Body>>,
+    ) -> io::Result<Response<Incoming>> {
+        self.unpooled.request(request.map(Into::into)).await.map_err(|error| cause_of(&error))
     }
 
     /// Sends a request on an idle connection if there is one. The server may just have closed that

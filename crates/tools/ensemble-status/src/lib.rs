@@ -24,7 +24,7 @@ pub use endpoints::{EnsembleEndpoints, FourLetterResponse, ServerEndpoint};
 pub use monitor::{EnsembleMonitor, POLL_INTERVAL};
 pub use overview::{Election, Health, Member, MemberSample, Overview, Role};
 pub use probe::{MemberPollReport, fuzz_parsers, poll_member};
-pub use survey::StatusPorts;
+pub use survey::{MemberStatusSource, StatusPorts};
 pub use verdict::{EnsembleStatus, LinkState, MemberLink, MemberState};
 
 /// Locks state that no panic can leave inconsistent.

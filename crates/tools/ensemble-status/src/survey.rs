@@ -4,6 +4,7 @@ use crate::monitor::{MonitorState, PollResults, PolledMember, unix_millis};
 use crate::{EnsembleEndpoints, EnsembleMonitor, EnsembleStatus, MemberPollReport, lock};
 use client_core::Host;
 use four_letter_words::{MemberStatus, escape_unprintable};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
@@ -16,6 +17,19 @@ pub enum StatusPorts {
     Client(Box<EnsembleEndpoints>),
     /// `/statusz` on the admin servers.
     Admin(Vec<Arc<web::Client>>),
+    /// The agents that run the members.
+    Agents(Vec<Arc<dyn MemberStatusSource>>),
+}
+
+/// Asks one member for its status, by another way than its own ports.
+pub trait MemberStatusSource: Send + Sync {
+    /// The host and the port at which the member is asked.
+    fn address(&self) -> (String, u16);
+
+    /// The member's response to `qsts`.
+    fn read_status(
+        &self,
+    ) -> Pin<Box<dyn Future<Output = Result<MemberStatus, String>> + Send + '_>>;
 }
 
 impl StatusPorts {
@@ -45,6 +59,7 @@ impl StatusPorts {
             let reports = match self {
                 StatusPorts::Client(endpoints) => monitor.poll_members(endpoints).await,
                 StatusPorts::Admin(clients) => poll_admin_ports(clients).await,
+                StatusPorts::Agents(sources) => poll_sources(sources).await,
             };
             if monitor.record_poll(reports, age_max)
                 && let StatusPorts::Client(endpoints) = self
@@ -96,6 +111,20 @@ fn distinct_responding_members(members: Vec<PolledMember>) -> Vec<PolledMember> 
     distinct
 }
 
+async fn poll_sources(sources: &[Arc<dyn MemberStatusSource>]) -> PollResults {
+    let mut reports = Vec::new();
+    for source in sources {
+        let (name, port) = source.address();
+        let report = source.read_status().await.map(native_report);
+        reports.push((Host { name, port }, report));
+    }
+    reports
+}
+
+fn native_report(status: MemberStatus) -> MemberPollReport {
+    MemberPollReport { status, is_native: true, ..MemberPollReport::default() }
+}
+
 async fn poll_admin_ports(clients: &[Arc<web::Client>]) -> PollResults {
     let tasks =
         Vec::from_iter(clients.iter().map(|it| tokio::spawn(poll_admin_port(Arc::clone(it)))));
@@ -115,8 +144,7 @@ async fn poll_admin_port(client: Arc<web::Client>) -> Result<MemberPollReport, S
     match response.status() {
         StatusCode::OK => {
             let status = serde_json::from_slice(response.body());
-            let status = status.map_err(|_| "the response to /statusz is malformed")?;
-            Ok(MemberPollReport { status, is_native: true, ..MemberPollReport::default() })
+            Ok(native_report(status.map_err(|_| "the response to /statusz is malformed")?))
         }
         StatusCode::UNAUTHORIZED => Err("it needs a valid token in --token-file".to_owned()),
         StatusCode::NOT_FOUND => Err("it has no /statusz; for ZooKeeper use --server".to_owned()),

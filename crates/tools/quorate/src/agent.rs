@@ -4,9 +4,12 @@ mod client;
 mod dev_store;
 mod flags;
 mod interfaces;
+mod member;
+mod migration;
 mod process;
 
 pub(crate) use flags::wrap_consul_flags;
+pub(crate) use member::{find_member_config, server_status_ports};
 
 use crate::serve::to_exit_code;
 use agent::Keyring;
@@ -37,6 +40,9 @@ port 8302.
 
 The agent also takes the flags, environment and files of `consul agent`, such as `-config-dir DIR`
 and `-config-file FILE`. The flags above override them. SIGHUP reloads the files.
+
+With `--embedded-ensemble`, the agents that have `-server` store keys, sessions and ACLs in a Raft
+ensemble of their own, and the other agents forward to them.
 
 `-dev` runs one agent on loopback, with a web page, and with keys and sessions that last until it
 exits.
@@ -85,6 +91,15 @@ fn validate_config(paths: Vec<PathBuf>, flags: &AgentFlags) -> Result<(), String
     let (options, warnings) = flags.load_options(&flags.consul_sources()?.with_paths(paths))?;
     warnings.iter().for_each(|warning| eprintln!("warning: {warning}"));
     options.validate().map_err(|error| error.to_string())?;
+    if let Some(properties) = &options.login.properties {
+        properties.prepare_kerberos(); // before the check starts the first thread
+    }
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| error.to_string())?;
+    if let Some(warning) = runtime.block_on(agent::check_ensemble_acls(&options)) {
+        eprintln!("warning: {warning}");
+    }
+    runtime.shutdown_background();
     println!("The configuration is valid.");
     Ok(())
 }

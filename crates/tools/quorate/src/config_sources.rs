@@ -75,7 +75,16 @@ const ADMIN_SERVER_PROPERTY: &str = "zookeeper.admin.enableServer";
 
 /// The configuration of the server with this `zoo.cfg`, for a tool that connects to other members.
 pub(crate) fn load_member_config(file: &Path) -> Result<Config, String> {
-    resolve_member_config(load_with_script_flags(file, None)?)
+    resolve_member_config(load_with_script_flags(&member_config_file(file)?, None)?)
+}
+
+/// The `zoo.cfg` that a command means by this path, which may be an agent's configuration.
+pub(crate) fn member_config_file(path: &Path) -> Result<PathBuf, String> {
+    #[cfg(feature = "registry")]
+    if let Some(config) = crate::agent::find_member_config(path)? {
+        return Ok(config);
+    }
+    Ok(path.to_owned())
 }
 
 pub(crate) fn resolve_member_config(sources: ConfigSources) -> Result<Config, String> {
@@ -87,7 +96,7 @@ pub(crate) fn resolve_member_config(sources: ConfigSources) -> Result<Config, St
 
 /// The directories and ports of the server with this `zoo.cfg`.
 pub(crate) fn load_config(file: &Path) -> Result<Config, String> {
-    Ok(resolve_without_secrets(load_with_script_flags(file, None)?)?.config)
+    Ok(resolve_without_secrets(load_with_script_flags(&member_config_file(file)?, None)?)?.config)
 }
 
 /// Like [`resolve_config`], but turns the members' authentication off if its files are missing. Often
@@ -109,7 +118,8 @@ const MEMBER_AUTH_KEYS: [&str; 5] = [
 
 /// The data directory of a server that is given by its `zoo.cfg`, or by that directory itself.
 pub(crate) fn data_dir_of(path: &Path) -> Result<PathBuf, String> {
-    if path.is_dir() { Ok(path.to_owned()) } else { Ok(load_config(path)?.storage.data_dir) }
+    let path = member_config_file(path)?;
+    if path.is_dir() { Ok(path) } else { Ok(load_config(&path)?.storage.data_dir) }
 }
 
 /// Replaces a `zoo.cfg` in the arguments of `quorate backup` with the directories that it names.
@@ -130,6 +140,7 @@ pub(crate) fn resolve_data_dirs(
     data: &mut PathBuf,
     log: &mut Option<PathBuf>,
 ) -> Result<(), String> {
+    *data = member_config_file(data)?;
     if data.is_file() {
         let storage = load_config(data)?.storage;
         *data = storage.data_dir;

@@ -35,7 +35,7 @@ use token::{RestoreToken, short_hash};
 pub(crate) struct Arguments {
     #[command(flatten)]
     common: RestoreArguments,
-    /// The zoo.cfg of the stopped server to restore
+    /// The zoo.cfg of the stopped server to restore, or an agent's configuration
     #[arg(value_name = "ZOO_CFG", group = "target")]
     config: Option<PathBuf>,
     /// The token that the first member's restore has printed
@@ -144,7 +144,8 @@ fn check_ports_are_free(config: &Config) -> Result<(), Failure> {
 }
 
 fn load_config(file: &Path, id: Option<u64>) -> Result<Config, String> {
-    let mut sources = config_sources::load_with_script_flags(file, None)?;
+    let file = config_sources::member_config_file(file)?;
+    let mut sources = config_sources::load_with_script_flags(&file, None)?;
     if let Some(id) = id {
         sources = sources.my_id(id);
     }

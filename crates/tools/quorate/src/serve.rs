@@ -265,13 +265,13 @@ fn greet_new_user(arguments: &Arguments, mut address: SocketAddr) {
 }
 
 /// Why a server ends without a signal.
-enum StopReason {
+pub(crate) enum StopReason {
     Failed(String),
     /// The cause has passed, so the server can recover from its files.
     Restart(String),
 }
 
-async fn wait_for_stop(server: &Server) -> StopReason {
+pub(crate) async fn wait_for_stop(server: &Server) -> StopReason {
     let failure = server.fatal_error_signal();
     let (mut failed, mut freed) = (pin!(failure.wait()), pin!(server.wait_for_disk_space()));
     poll_fn(|cx| match failed.as_mut().poll(cx) {

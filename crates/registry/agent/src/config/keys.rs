@@ -18,6 +18,9 @@ pub(crate) struct KeySpec {
     /// Whether the flags are booleans, which take no separate value.
     pub(crate) is_switch: bool,
     reloads: bool,
+    /// Whether the key protects traffic between hosts in Consul. Here it covers only the traffic of
+    /// servers, so it is an error without a gossip key.
+    pub(crate) needs_gossip_key: bool,
     /// The values that match what the agent does anyway, separated by spaces. They cause no warning
     /// or error.
     pub(crate) quiet_values: &'static str,
@@ -33,9 +36,6 @@ pub(crate) enum KeySupportLevel {
     Works(for<'a> fn(&'a mut ConfigDraft) -> TypedFieldRef<'a>),
     /// A warning.
     Ignored,
-    /// In Consul, this setting protects traffic between hosts. Here it causes a warning if the
-    /// agent has a gossip encryption key, and otherwise an error.
-    NeedsGossipKey,
     /// An error.
     Refused,
 }
@@ -51,6 +51,7 @@ impl KeySpec {
             flags: "",
             is_switch: false,
             reloads: false,
+            needs_gossip_key: false,
             quiet_values: "",
             effect: level,
             description,
@@ -67,6 +68,10 @@ impl KeySpec {
 
     const fn reloadable(self) -> KeySpec {
         KeySpec { reloads: true, ..self }
+    }
+
+    const fn with_gossip_key(self) -> KeySpec {
+        KeySpec { needs_gossip_key: true, quiet_values: "false", ..self }
     }
 
     const fn with_quiet_values(self, quiet_values: &'static str) -> KeySpec {
@@ -111,23 +116,21 @@ pub(crate) fn keys_needing_restart(new: &Config, old: &Config) -> Vec<&'static s
     let (mut new, mut old) = (draft(new), draft(old));
     let differs = |key: &&KeySpec| match key.effect {
         KeySupportLevel::Works(slot) => !key.reloads && slot(&mut new) != slot(&mut old),
-        KeySupportLevel::Ignored | KeySupportLevel::NeedsGossipKey | KeySupportLevel::Refused => {
-            false
-        }
+        KeySupportLevel::Ignored | KeySupportLevel::Refused => false,
     };
     all_keys().filter(differs).map(KeySpec::name).collect()
 }
 
-/// The tables of the reference page, as Markdown.
+/// The tables of the reference page, as Markdown. A key without effect explains itself in its warning.
 pub fn reference_markdown() -> String {
     let mut sections = [
         "## Keys that work\n\nWhere a row has several names, they are aliases of the same key.\n\n\
          | key | flag | reloads | meaning |\n|---|---|---|---|\n",
-        "## Keys that need a gossip key\n\nThese give a warning if the agent has a gossip key, and \
-         an error if it has none.\n\n| key | flag | silent values | reason |\n|---|---|---|---|\n",
+        "## Keys that need a gossip key\n\nThese protect [the servers' traffic](servers.md#tls). The \
+         gossip key protects the rest, so an agent\nwithout one stops.\n\n\
+         | key | flag | silent values | meaning |\n|---|---|---|---|\n",
         "## Keys that stop the agent\n\n\
          | key | flag | silent values | reason |\n|---|---|---|---|\n",
-        "## Keys without effect\n\n| key | flag | silent values | reason |\n|---|---|---|---|\n",
     ]
     .map(str::to_owned);
     let code = |words: &str, dash: &str| {
@@ -136,10 +139,10 @@ pub fn reference_markdown() -> String {
     };
     for key in all_keys() {
         let section = match key.effect {
+            _ if key.needs_gossip_key => 1,
             KeySupportLevel::Works(_) => 0,
-            KeySupportLevel::NeedsGossipKey => 1,
             KeySupportLevel::Refused => 2,
-            KeySupportLevel::Ignored => 3,
+            KeySupportLevel::Ignored => continue,
         };
         let third = if key.reloads { "yes".to_owned() } else { code(key.quiet_values, "") };
         let (names, flags) = (code(key.names, ""), code(key.flags, "-"));

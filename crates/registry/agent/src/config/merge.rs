@@ -7,6 +7,7 @@
 use crate::config::decode::ConfigField;
 use crate::config::keys::{self, KeySpec, KeySupportLevel};
 use crate::config::message::{ConfigDiagnostics, Error, unknown_name_message};
+use crate::config::model::Config;
 use crate::config::network::HostEnvironment;
 use crate::config::rules;
 use crate::config::slot::ConfigDraft;
@@ -25,9 +26,9 @@ impl KeyOccurrence<'_> {
     pub(crate) fn accumulates(&self) -> bool {
         match self.key.effect {
             KeySupportLevel::Works(slot) => slot(&mut ConfigDraft::default()).accumulates(),
-            KeySupportLevel::Ignored
-            | KeySupportLevel::NeedsGossipKey
-            | KeySupportLevel::Refused => !self.field.is_scalar() || self.name.ends_with("_cidrs"),
+            KeySupportLevel::Ignored | KeySupportLevel::Refused => {
+                !self.field.is_scalar() || self.name.ends_with("_cidrs")
+            }
         }
     }
 
@@ -126,7 +127,8 @@ pub(crate) fn merge(
         || entries
             .iter()
             .any(|occurrence| occurrence.name == "encrypt" && !occurrence.field.is_empty());
-    report_unsupported_keys(&entries, has_gossip_key, &mut diagnostics);
+    report_unsupported_keys(&entries, &mut diagnostics);
+    report_server_tls_keys(&entries, &draft.config, has_gossip_key, &mut diagnostics);
     if diagnostics.errors.is_empty() {
         rules::apply_cross_key_rules(&mut draft, &entries, has_gossip_key, &mut diagnostics);
     }
@@ -141,27 +143,15 @@ pub(crate) fn merge(
 }
 
 /// Reports each unsupported key, once per source.
-fn report_unsupported_keys(
-    entries: &[KeyOccurrence<'_>],
-    has_gossip_key: bool,
-    diagnostics: &mut ConfigDiagnostics,
-) {
+fn report_unsupported_keys(entries: &[KeyOccurrence<'_>], diagnostics: &mut ConfigDiagnostics) {
     let mut seen = BTreeSet::new();
     for occurrence @ KeyOccurrence { key, name, field } in entries {
-        if matches!(key.effect, KeySupportLevel::Works(_)) || occurrence.needs_no_warning() {
-            continue;
-        }
-        // The block `tls.internal_rpc` gives one message for all of its keys.
-        let name = if name.starts_with("tls.internal_rpc.") { "tls.internal_rpc" } else { name };
-        if !seen.insert((field.file, name)) {
+        if occurrence.needs_no_warning() || !seen.insert((field.file, name)) {
             continue;
         }
         match key.effect {
             KeySupportLevel::Works(_) => {}
-            KeySupportLevel::NeedsGossipKey if !has_gossip_key => {
-                diagnostics.errors.push(field.message(rules::NO_GOSSIP_KEY));
-            }
-            KeySupportLevel::Ignored | KeySupportLevel::NeedsGossipKey => {
+            KeySupportLevel::Ignored => {
                 diagnostics.warnings.push(field.no_effect_warning(key.description));
             }
             KeySupportLevel::Refused => {
@@ -173,6 +163,28 @@ fn report_unsupported_keys(
     }
 }
 
+/// Reports the TLS settings that protect less than in Consul, once per source.
+fn report_server_tls_keys(
+    entries: &[KeyOccurrence<'_>],
+    config: &Config,
+    has_gossip_key: bool,
+    diagnostics: &mut ConfigDiagnostics,
+) {
+    let mut seen = BTreeSet::new();
+    for occurrence @ KeyOccurrence { key, field, .. } in entries {
+        if !key.needs_gossip_key || occurrence.needs_no_warning() || !seen.insert(field.file) {
+            continue;
+        }
+        if !has_gossip_key {
+            diagnostics.errors.push(field.message(rules::NO_GOSSIP_KEY));
+        } else if !config.quorate.embedded_ensemble {
+            diagnostics.warnings.push(field.message(ONLY_FOR_SERVERS));
+        }
+    }
+}
+
+const ONLY_FOR_SERVERS: &str = "applies only to connections to servers that run with \
+    --embedded-ensemble; the gossip key encrypts the other traffic between agents";
 /// The maximum number of errors that one load reports. More errors would make the first ones hard
 /// to find.
 const ERRORS_MAX: usize = 50;

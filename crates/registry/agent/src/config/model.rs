@@ -94,6 +94,8 @@ pub struct Config {
     pub http: HttpApiConfig,
     /// The TLS settings of the HTTPS port, from all their spellings.
     pub https: HttpsConfig,
+    /// The TLS settings of connections to and between servers.
+    pub rpc: RpcTlsConfig,
     /// Access control.
     pub acl: AclConfig,
     /// Whether a web interface was requested.
@@ -142,6 +144,8 @@ pub struct Ports {
     pub serf_lan: Option<PortSetting>,
     /// Gossip between datacenters.
     pub serf_wan: Option<PortSetting>,
+    /// Raft between servers.
+    pub server: Option<PortSetting>,
 }
 
 /// A port setting.
@@ -230,6 +234,31 @@ pub struct HttpsConfig {
     pub min_version: Option<TlsVersion>,
 }
 
+/// The block `tls.internal_rpc`, with the values that it inherits.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct RpcTlsConfig {
+    /// The files and rules that the HTTPS port has too.
+    pub endpoint: HttpsConfig,
+    /// Whether the agent connects to servers only with TLS.
+    pub verify_outgoing: Option<bool>,
+    /// Whether a server's certificate must have the name `server.DATACENTER.DOMAIN`.
+    pub verify_server_hostname: Option<bool>,
+    /// `auto_encrypt.allow_tls`: the server's clients have no certificates of their own.
+    pub allows_auto_encrypt: Option<bool>,
+    /// `auto_encrypt.tls`: this agent is such a client.
+    pub uses_auto_encrypt: Option<bool>,
+}
+
+impl RpcTlsConfig {
+    /// Whether the agent connects to servers with TLS.
+    pub fn is_required(&self) -> bool {
+        let Self { endpoint, verify_outgoing, verify_server_hostname, uses_auto_encrypt, .. } =
+            self;
+        [endpoint.verify_incoming, *verify_outgoing, *verify_server_hostname, *uses_auto_encrypt]
+            .contains(&Some(true))
+    }
+}
+
 /// A version of TLS that the agent supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TlsVersion {
@@ -276,6 +305,8 @@ pub enum DefaultPolicy {
 /// The block `quorate`.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct QuorateSettings {
+    /// Whether the agents with `server` store the keys, sessions and ACLs themselves.
+    pub embedded_ensemble: bool,
     /// The ensemble for keys and sessions, as `HOST:PORT,...[/PATH]`.
     pub ensemble: Option<String>,
     /// A client properties file with TLS and SASL settings for the ensemble.
@@ -321,6 +352,8 @@ pub struct ConsulBridgeConfig {
     pub cert_file: Option<PathBuf>,
     /// The client certificate's private key.
     pub key_file: Option<PathBuf>,
+    /// Whether agents use Consul's keys and sessions until those are imported.
+    pub forward_keys: Option<bool>,
 }
 
 /// The block `quorate.guard`.

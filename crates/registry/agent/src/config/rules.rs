@@ -23,18 +23,24 @@ pub(crate) fn apply_cross_key_rules(
     diagnostics: &mut ConfigDiagnostics,
 ) {
     let mut validator = CrossKeyValidator { entries, report: diagnostics };
-    let is_rpc_exempt = ["tls.internal_rpc.verify_incoming", "verify_incoming_rpc"]
-        .iter()
-        .any(|name| validator.find_field(name).is_some_and(|field| field.boolean() == Ok(false)));
+    let is_rpc_exempt = draft.config.rpc.endpoint.verify_incoming == Some(false);
     if draft.tls_defaults.verify_incoming == Some(true) && !has_gossip_key && !is_rpc_exempt {
         validator.error("tls.defaults.verify_incoming", NO_GOSSIP_KEY);
     }
     inherit_tls_defaults(&mut draft.config.https, &draft.tls_defaults);
+    inherit_tls_defaults(&mut draft.config.rpc.endpoint, &draft.tls_defaults);
     if matches!(draft.config.ports.https, Some(PortSetting::Number(_))) {
         validator.check_https(draft);
+    } else if draft.config.quorate.embedded_ensemble || draft.config.rpc.is_required() {
+        let unused = ["tls.https.", "tls.defaults.tls_cipher_suites"];
+        validator.warn_unused(&unused, "the HTTPS port is disabled");
+        if !draft.config.quorate.embedded_ensemble {
+            let reason = "the HTTPS port is disabled, and this agent has no --embedded-ensemble";
+            validator.warn_unused(&["tls.defaults.verify_incoming"], reason);
+        }
     } else {
         validator.warn_unused(
-            &["tls."],
+            &["tls.https.", "tls.defaults."],
             "the HTTPS port is disabled, and agents use the gossip key, not TLS",
         );
     }
@@ -126,6 +132,11 @@ impl<'a> CrossKeyValidator<'a> {
         }
         if config.ports.serf_lan == Some(PortSetting::Disabled) {
             self.error("ports.serf_lan", "the gossip port cannot be disabled");
+        }
+        if !config.quorate.embedded_ensemble || !config.server {
+            self.warn_unused(&["ports.server"], "this agent is no server with --embedded-ensemble");
+        } else if config.ports.server == Some(PortSetting::Disabled) {
+            self.error("ports.server", "a server needs this port");
         }
         if config.ports.serf_wan == Some(PortSetting::Disabled) && !config.retry_join_wan.is_empty()
         {

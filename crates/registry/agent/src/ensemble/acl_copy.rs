@@ -4,31 +4,16 @@
 //! it.
 
 use super::operations::{PIPELINE_MAX, to_unsigned};
-use super::{EnsembleClient, EnsembleError, REQUEST_MAX, RETRY_DELAY};
+use super::{EnsembleClient, EnsembleError, RETRY_DELAY};
+use crate::acl_passes::{self, AclTurn};
 use consul::acl::{AclFetch, AclFetchStep, AclHead, AclUpdate};
-use quorate_client::{Client, Stat, if_there};
+use quorate_client::{Acl, Client, Stat, if_there};
 use std::convert::Infallible;
-use std::sync::atomic::{AtomicU64, Ordering};
-use tokio::sync::{Mutex, MutexGuard, watch};
+use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// Makes the passes that read the ACLs, and the writes, take turns.
-#[derive(Debug, Default)]
-pub(super) struct AclCopyState {
-    /// How many passes have begun.
-    passes: AtomicU64,
-    last_pass: Mutex<LastPass>,
-    /// The index of the copy, for blocking queries.
-    pub(super) index: watch::Sender<u64>,
-}
-
-#[derive(Debug, Default)]
-pub(super) struct LastPass {
-    number: u64,
-    error: Option<EnsembleError>,
-    /// The newest head that the pass saw, if the znode exists.
-    pub(super) head: Option<(AclHead, Stat)>,
-}
+/// The newest head that a pass saw, if the znode exists.
+pub(super) type SeenHead = Option<(AclHead, Stat)>;
 
 impl EnsembleClient {
     /// Follows the ACLs in the ensemble for as long as the agent runs.
@@ -56,52 +41,43 @@ impl EnsembleClient {
         }
     }
 
-    /// Asks the ensemble about a token that the copy does not admit. So a new token works on every
-    /// agent at once, and an unknown one is refused only if a quorum agrees.
-    pub(crate) async fn look_up_token(&self, secret: Option<&str>) {
-        let store = self.0.host.acl();
-        if store.stored.is_some() && store.rules_for_secret(secret).is_err() {
-            self.try_refresh_acls().await;
-        }
-    }
-
     /// Waits a few seconds at most for the copy to become current.
     pub(crate) async fn try_refresh_acls(&self) {
-        // A long pass must go on after its caller has given up, or none might ever finish.
         let ensemble = self.clone();
-        let pass = tokio::spawn(async move { drop(ensemble.refresh_acls().await) });
-        if timeout(REQUEST_MAX, pass).await.is_err() {
-            self.0.host.with_core(|core, now, out| core.finish_acl_fetch(now, now, None, out));
-        }
+        let pass = async move { drop(ensemble.refresh_acls().await) };
+        acl_passes::wait_briefly(&self.0.host, pass).await;
     }
 
-    /// Brings the copy up to date. Callers that wait together share one pass. The copy does not
-    /// change while the caller holds the result.
-    pub(super) async fn refresh_acls(&self) -> Result<MutexGuard<'_, LastPass>, EnsembleError> {
-        let (state, host) = (&self.0.acl_copy, &self.0.host);
-        let begun = state.passes.load(Ordering::SeqCst);
-        let mut last = state.last_pass.lock().await;
-        if last.number <= begun {
-            let (number, started) = (state.passes.fetch_add(1, Ordering::SeqCst) + 1, host.now());
-            let (update, error) = match self.fetch_acls(&mut last.head).await {
-                Ok(update) => (Some(update), None),
-                Err(error) => (None, Some(error)),
-            };
-            log_pass(last.error.as_ref(), error.as_ref());
-            last.number = number;
-            last.error = error;
-            if host.with_core(|core, now, out| core.finish_acl_fetch(now, started, update, out)) {
-                host.schedule_acl_save();
-                state.index.send_replace(host.acl().stored.as_ref().map_or(0, |it| it.index()));
-            }
+    /// Brings the copy up to date.
+    pub(super) async fn refresh_acls(&self) -> Result<AclTurn<'_, SeenHead>, EnsembleError> {
+        let (mut turn, due) = self.0.acl_passes.take_turn(&self.0.host).await;
+        if let Some(pass) = due {
+            let result = self.fetch_acls(&mut turn.found).await;
+            self.0.acl_passes.finish(&self.0.host, &mut turn, &pass, result);
         }
-        last.error.clone().map_or(Ok(last), Err)
+        turn.result()?;
+        Ok(turn)
     }
 
-    async fn fetch_acls(
+    /// What brings the copy of a forwarding agent from its revision to the current one.
+    pub(crate) async fn acl_update_for_agent(
         &self,
-        head: &mut Option<(AclHead, Stat)>,
+        revision: Option<u64>,
     ) -> Result<AclUpdate, EnsembleError> {
+        drop(self.refresh_acls().await?);
+        self.0.host.acl().update_for_agent(revision).ok_or(EnsembleError::OpenZnodes)
+    }
+
+    /// Waits until this agent's copy has another revision, at most for `within`.
+    pub(crate) async fn wait_for_acl_change(&self, revision: Option<u64>, within: Duration) {
+        let mut changes = self.0.acl_passes.index.subscribe();
+        let own = self.0.host.acl().stored.as_ref().and_then(|copy| copy.revision());
+        if own == revision {
+            drop(timeout(within, changes.changed()).await);
+        }
+    }
+
+    async fn fetch_acls(&self, head: &mut SeenHead) -> Result<AclUpdate, EnsembleError> {
         let (client, path) = (self.connected_client().await?, self.0.layout.acl_head_path());
         let fetch = self.0.host.acl().stored.as_ref().map(consul::acl::StoredAcls::begin_fetch);
         let (mut fetch, mut is_trusted) = (fetch.ok_or(EnsembleError::OpenZnodes)?, false);
@@ -109,7 +85,7 @@ impl EnsembleClient {
         loop {
             *head = self.read_acl_head(&client).await?;
             let step = fetch.next_step(head.as_ref().map_or(&AclHead::default(), |(head, _)| head));
-            let names = match step {
+            let names: Vec<String> = match step {
                 AclFetchStep::Done(update) => return Ok(update),
                 AclFetchStep::Read(names) => names.into_iter().collect(),
                 AclFetchStep::ReadAll => {
@@ -119,7 +95,13 @@ impl EnsembleClient {
             if head.is_some() && !std::mem::replace(&mut is_trusted, true) {
                 self.private_acl(&client).await?;
             }
-            read_records(&client, &path, &names, &mut fetch).await?;
+            for names in names.chunks(PIPELINE_MAX) {
+                read_records(&client, &path, names, &mut fetch).await?;
+                if names.len() == PIPELINE_MAX {
+                    let (head, _) = self.read_acl_head(&client).await?.unwrap_or_default();
+                    fetch.observe_head(&head);
+                }
+            }
         }
     }
 
@@ -134,10 +116,11 @@ impl EnsembleClient {
     }
 
     /// The ZooKeeper ACL for the records. Fails if other clients could read or change them.
-    pub(super) async fn private_acl(
-        &self,
-        client: &Client,
-    ) -> Result<Vec<quorate_client::Acl>, EnsembleError> {
+    pub(super) async fn private_acl(&self, client: &Client) -> Result<Vec<Acl>, EnsembleError> {
+        if self.0.is_embedded {
+            // Only the servers can connect to their members.
+            return Ok(Acl::open());
+        }
         let subtree = self.0.subtree.as_ref().ok_or(EnsembleError::OpenZnodes)?;
         let acl = subtree.private_acl(client, &self.0.layout.acl_head_path()).await?;
         acl.ok_or(EnsembleError::OpenZnodes)
@@ -150,30 +133,12 @@ async fn read_records(
     names: &[String],
     fetch: &mut AclFetch,
 ) -> Result<(), EnsembleError> {
-    for names in names.chunks(PIPELINE_MAX) {
-        let reads: Vec<_> =
-            names.iter().map(|name| client.get(&format!("{parent}/{name}"))).collect();
-        for (name, read) in names.iter().zip(reads) {
-            if let Some((data, stat)) = if_there(read.await)?
-                && !fetch.add_record(
-                    name,
-                    &data,
-                    (to_unsigned(stat.czxid), to_unsigned(stat.mzxid)),
-                )
-            {
-                tracing::error!(parent, name, "ignoring a znode that is no token, policy or role");
-            }
+    let reads: Vec<_> = names.iter().map(|name| client.get(&format!("{parent}/{name}"))).collect();
+    for (name, read) in names.iter().zip(reads) {
+        let Some((data, stat)) = if_there(read.await)? else { continue };
+        if !fetch.add_record(name, &data, (to_unsigned(stat.czxid), to_unsigned(stat.mzxid))) {
+            tracing::error!(parent, name, "ignoring a znode that is no token, policy or role");
         }
     }
     Ok(())
-}
-
-fn log_pass(previous: Option<&EnsembleError>, error: Option<&EnsembleError>) {
-    match (previous, error) {
-        (None, Some(error)) => {
-            tracing::warn!(%error, "cannot read the ACLs in the ensemble, so revocations do not arrive");
-        }
-        (Some(_), None) => tracing::info!("the agent's copy of the ACLs is current again"),
-        (None, None) | (Some(_), Some(_)) => {}
-    }
 }

@@ -26,7 +26,7 @@ impl EnsembleClient {
     async fn read_acls(&self, request: &AclRequest<'_>) -> Result<ApiResponse, EnsembleError> {
         drop(self.refresh_acls().await?);
         if let Some(wait) = request.wait {
-            let mut index = self.0.acl_copy.index.subscribe();
+            let mut index = self.0.acl_passes.index.subscribe();
             drop(timeout(wait.time, index.wait_for(|index| (*index).max(1) != wait.index)).await);
         }
         Ok(request.read(&self.0.host.acl()))
@@ -37,10 +37,10 @@ impl EnsembleClient {
         let acl = self.wait_for_private_acl(&client).await?;
         for attempt in 1..=ATTEMPTS_MAX {
             let pass = self.refresh_acls().await?;
-            if request.is_bootstrap() && pass.head.is_none() {
+            if request.is_bootstrap() && pass.found.is_none() {
                 self.require_unsecured_ensemble(&client).await?;
             }
-            let (head, stat) = pass.head.clone().unzip();
+            let (head, stat) = pass.found.clone().unzip();
             let store = self.0.host.acl();
             let is_current = store.stored.as_ref().map(consul::acl::StoredAcls::index)
                 == Some(stat.map_or(0, |stat| super::operations::to_unsigned(stat.mzxid)));

@@ -4,9 +4,12 @@ use consul::ApiResponse;
 use quorate_client::Error;
 
 #[derive(Clone, Debug, thiserror::Error)]
-pub(super) enum EnsembleError {
+pub(crate) enum EnsembleError {
     #[error("{0}")]
     Client(#[from] Error),
+    /// No server can serve the request, or this server has no member yet.
+    #[error("{0}")]
+    NoServer(String),
     /// Every attempt conflicted with a concurrent write to the same keys.
     #[error("too many concurrent changes to the same keys: try again")]
     Busy,
@@ -32,7 +35,7 @@ pub(super) enum EnsembleError {
 impl EnsembleError {
     /// The HTTP response for this error. Clients retry after status 500, and treat any other status
     /// as a mistake in their request.
-    pub(super) fn http_response(&self, servers: &str) -> ApiResponse {
+    pub(crate) fn http_response(&self, servers: &str) -> ApiResponse {
         match self {
             EnsembleError::Denied(response) => response.clone(),
             EnsembleError::Client(Error::NoAuth) => ApiResponse::text(
@@ -50,6 +53,9 @@ impl EnsembleError {
                 500,
                 &format!("No cluster leader: the ensemble {servers}: {error}"),
             ),
+            EnsembleError::NoServer(why) => {
+                ApiResponse::text(500, &format!("No cluster leader: {why}"))
+            }
             EnsembleError::TooMuch(_) | EnsembleError::TooLarge(_) => {
                 ApiResponse::text(413, &self.to_string())
             }

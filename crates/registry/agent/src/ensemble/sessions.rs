@@ -20,6 +20,13 @@ impl EnsembleClient {
         client: &Client,
         session: &SessionRecord,
     ) -> Result<String, EnsembleError> {
+        if session.agent != self.0.me {
+            // The agent that has forwarded the request has looked at its own checks.
+            let id = new_id();
+            self.record_heartbeat(&session.agent, None).await?;
+            self.write_session(client, &id, session).await?;
+            return Ok(id);
+        }
         let complaint =
             self.0.host.with_registry(|registry, _, _| failed_check_message(registry, session));
         if let Some(complaint) = complaint {
@@ -46,17 +53,12 @@ impl EnsembleClient {
         id: &str,
         session: &SessionRecord,
     ) -> Result<(), EnsembleError> {
-        let data = Bytes::from(serde_json::to_vec(session).expect("all keys are texts"));
-        let layout = &self.0.layout;
+        let presence = self.0.layout.presence_path(&session.agent, client.identity().session_id);
+        // Require that the agent's presence znode exists: without it, the reaper would end the new
+        // session at once.
         let create = || {
-            // Require that this agent's presence znode exists: without it, the reaper would end the
-            // new session at once. The `held` znode keeps a copy of the session's data, which is
-            // needed to clean up after the session has ended.
-            let all = Transaction::new()
-                .check(&self.presence_path(client), None)
-                .create(&layout.session_path(id), data.clone(), ZnodeMode::Persistent)
-                .create(&layout.session_lock_records(id), data.clone(), ZnodeMode::Persistent);
-            client.multi(all)
+            let check = Transaction::new().check(&presence, None);
+            client.multi(self.add_session_znodes(check, id, session))
         };
         if let Err(error) = create().await {
             if !matches!(&error, Error::Transaction { error, .. } if **error == Error::NoNode) {
@@ -66,6 +68,22 @@ impl EnsembleClient {
             create().await?;
         }
         Ok(())
+    }
+
+    /// The `held` znode keeps a copy of the session's data, which is needed to clean up after the
+    /// session has ended.
+    pub(super) fn add_session_znodes(
+        &self,
+        multi: Transaction,
+        id: &str,
+        session: &SessionRecord,
+    ) -> Transaction {
+        let data = Bytes::from(serde_json::to_vec(session).expect("all keys are texts"));
+        multi.create(&self.0.layout.session_path(id), data.clone(), ZnodeMode::Persistent).create(
+            &self.0.layout.session_lock_records(id),
+            data,
+            ZnodeMode::Persistent,
+        )
     }
 
     /// Reads a session. `None` if it has ended.
@@ -97,7 +115,7 @@ impl EnsembleClient {
 
     /// Ends all sessions of an agent. If that fails, the sessions end later, in the same way as
     /// after a crash of the agent.
-    pub(super) async fn end_agent_sessions(&self, agent: &str) {
+    pub(crate) async fn end_agent_sessions(&self, agent: &str) {
         let ended = async {
             let (client, (_, all)) = (
                 self.connected_client().await?,

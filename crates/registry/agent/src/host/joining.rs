@@ -82,8 +82,14 @@ impl GossipHost {
     /// Whether this agent may lack instances: it has just started, or has not met the cluster that
     /// it was told to join. It must then not delete copies of instances in other systems.
     pub(crate) fn has_partial_view(&self) -> bool {
-        self.with_registry(|registry, _, _| registry.is_partial() || !registry.has_catalog())
-            || (self.has_seeds() && self.with_members(|swim| swim.members().nth(1).is_none()))
+        self.with_registry(|registry, _, _| registry.is_partial()) || !self.has_joined()
+    }
+
+    /// Whether this agent has a catalog, and has met the cluster that it was told to join.
+    pub(crate) fn has_joined(&self) -> bool {
+        let is_alone = self.with_members(|swim| swim.members().nth(1).is_none());
+        self.with_registry(|registry, _, _| registry.has_catalog())
+            && !(is_alone && self.has_seeds())
     }
 
     /// Waits until this agent has its cluster's catalog, at most for `within`.

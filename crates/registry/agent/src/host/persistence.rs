@@ -78,6 +78,10 @@ impl GossipHost {
         }
     }
 
+    pub(crate) fn data_dir(&self) -> Option<&crate::store::DataDir> {
+        self.0.store.as_ref()
+    }
+
     /// Makes the agent accept the ensemble's tokens, starting with those that it has saved.
     pub(crate) fn load_acl_copy(&self, datacenter: &str) {
         let saved = self.0.store.as_ref().and_then(|dir| dir.load_acl_copy(datacenter));

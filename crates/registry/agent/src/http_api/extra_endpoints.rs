@@ -19,6 +19,7 @@ impl HttpApi {
     ) -> Result<ApiResponse, ApiResponse> {
         match endpoint {
             AgentEndpoint::Keyring => self.handle_keyring(request).await,
+            AgentEndpoint::Import => self.handle_import(request).await,
             AgentEndpoint::Metrics => self.handle_metrics(request),
             AgentEndpoint::Notes => self.handle_notes(request).await,
             AgentEndpoint::ServiceSummary => self.summarize_services(request),
@@ -94,7 +95,7 @@ impl HttpApi {
             key: String,
         }
         // Agents that know only each other can learn from the ensemble that their cluster denies.
-        if let Some(ensemble) = self.0.ensemble.as_ref().filter(|it| !it.has_synced_policy())
+        if let Some(ensemble) = self.0.store.ensemble().filter(|it| !it.has_synced_policy())
             && !self.0.host.acl().denies_by_default()
         {
             ensemble.wait_for_connection().await?;

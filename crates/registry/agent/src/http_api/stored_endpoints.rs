@@ -1,8 +1,10 @@
 //! The endpoints whose data is in the ensemble: keys, sessions and ACLs.
 
 use super::{CATALOG_WAIT, HttpApi};
+use crate::consul_move::forward_to_consul;
+use crate::ensemble::{EnsembleClient, KeysHome};
 use consul::acl::{AclRequest, NO_ACL_STORE};
-use consul::{ApiRequest, ApiResponse, EnsembleRequest};
+use consul::{ApiRequest, ApiResponse, EnsembleAction, EnsembleRequest};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,7 +31,10 @@ impl HttpApi {
         if let (Some(within), Some(wait)) = (within, &mut parsed.wait) {
             wait.time = wait.time.min(within);
         }
-        Some(match self.0.ensemble.as_ref().filter(|_| host.acl().stored.is_some()) {
+        if let Err(response) = self.require_one_store() {
+            return Some(response);
+        }
+        Some(match self.0.store.ensemble().filter(|_| host.acl().stored.is_some()) {
             Some(ensemble) => ensemble.handle_acl_request(&parsed).await,
             None => ApiResponse::text(501, NO_ACL_STORE),
         })
@@ -41,10 +46,13 @@ impl HttpApi {
         request: &ApiRequest<'_>,
         within: Option<Duration>,
     ) -> Option<ApiResponse> {
-        let ensemble = self.0.ensemble.as_ref()?;
+        let ensemble = self.0.store.ensemble()?;
+        if let Err(response) = self.require_one_store() {
+            return Some(response);
+        }
         let acl = self.0.host.acl();
         let mut parsed = self.parse_ensemble_request(request)?;
-        if parsed.is_ok() {
+        if parsed.is_ok() && ensemble.keys_home() != KeysHome::Consul {
             if let Err(response) = ensemble.wait_for_connection().await {
                 return Some(response);
             }
@@ -53,14 +61,22 @@ impl HttpApi {
             }
             // The ACLs may have arrived with the connection, so the request is authorized again.
             if !Arc::ptr_eq(&acl, &self.0.host.acl()) {
-                ensemble.look_up_token(request.token_secret()).await;
+                self.0.store.look_up_token(&self.0.host, request.token_secret()).await;
                 parsed = self.parse_ensemble_request(request)?;
             }
+        }
+        if ensemble.keys_home() == KeysHome::Consul {
+            return Some(forward_to_consul(&self.0.host, &self.cluster_view(), request).await);
         }
         let mut ensemble_request = match parsed {
             Ok(ensemble_request) => ensemble_request,
             Err(response) => return Some(response),
         };
+        if matches!(ensemble_request.task, EnsembleAction::CreateSession(_))
+            && let Err(response) = self.require_one_home_for_locks(ensemble).await
+        {
+            return Some(response);
+        }
         if let (Some(within), Some(wait)) = (within, &mut ensemble_request.wait) {
             wait.time = wait.time.min(within);
         }
@@ -78,6 +94,11 @@ impl HttpApi {
             Some(Err(refusal)) => refusal,
             Some(Ok(_)) | None => response,
         })
+    }
+
+    pub(super) fn require_one_store(&self) -> Result<(), ApiResponse> {
+        let has_ensemble = self.0.store.ensemble().is_some_and(EnsembleClient::is_external);
+        self.cluster_view().require_one_store(has_ensemble)
     }
 
     /// Parses a request, and authorizes it by the current ACLs.

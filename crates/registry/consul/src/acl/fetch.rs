@@ -28,11 +28,14 @@ pub struct AclHead {
 /// # Duties of the host
 ///
 /// Read the head and pass it to [`next_step`](AclFetch::next_step). Do what the step says, and
-/// repeat until it is [`AclFetchStep::Done`].
+/// repeat until it is [`AclFetchStep::Done`]. During a long step, keep reading the head, and pass it
+/// to [`observe_head`](AclFetch::observe_head).
 #[derive(Debug)]
 pub struct AclFetch {
-    /// The revision that the copy has after `update`, unless `last_read` has changed since.
+    /// The revision of the latest head.
     revision: Option<u64>,
+    /// The znodes that have changed since the last step began. `None` if they are not known.
+    changed: Option<BTreeSet<String>>,
     update: AclUpdate,
     /// The znodes of the last step, or `None` for all.
     last_read: Option<BTreeSet<String>>,
@@ -50,7 +53,7 @@ pub enum AclFetchStep {
 }
 
 /// The changes that bring a copy to one revision.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct AclUpdate {
     pub(super) revision: u64,
     pub(super) index: u64,
@@ -91,12 +94,29 @@ impl AclHead {
 
 impl AclFetch {
     pub(super) fn new(revision: Option<u64>) -> AclFetch {
-        AclFetch { revision, update: AclUpdate::default(), last_read: Some(BTreeSet::new()) }
+        AclFetch {
+            revision,
+            changed: Some(BTreeSet::new()),
+            update: AclUpdate::default(),
+            last_read: Some(BTreeSet::new()),
+        }
+    }
+
+    /// Notes the writes since the previous head. A head lists only the latest writes, so without
+    /// this a long step would have to start over whenever clients keep writing.
+    pub fn observe_head(&mut self, head: &AclHead) {
+        let new = self.revision.and_then(|revision| head.changes_since(revision));
+        match (&mut self.changed, new) {
+            (Some(changed), Some(new)) => changed.extend(new),
+            (None, _) | (_, None) => self.changed = None,
+        }
+        self.revision = Some(head.revision);
     }
 
     /// Decides the next step from a head that was read after all records so far.
     pub fn next_step(&mut self, head: &AclHead) -> AclFetchStep {
-        let changed = self.revision.and_then(|revision| head.changes_since(revision));
+        self.observe_head(head);
+        let changed = self.changed.replace(BTreeSet::new());
         // Later writes to other records wait for the next pass, so that constant writes cannot
         // keep this pass from ending.
         let is_stable = changed
@@ -106,7 +126,6 @@ impl AclFetch {
         if is_stable {
             return AclFetchStep::Done(std::mem::take(&mut self.update));
         }
-        self.revision = Some(head.revision);
         self.update.revision = head.revision;
         self.update.index = head.index;
         self.last_read.clone_from(&changed);
@@ -159,5 +178,22 @@ mod tests {
         assert!(matches!(fetch.next_step(&second), AclFetchStep::Read(it) if it.len() == 2));
         let step = fetch.next_step(&after_write(&second, "other"));
         assert!(matches!(step, AclFetchStep::Done(it) if it.revision == second.revision));
+    }
+
+    #[test]
+    fn many_writes_during_a_full_read_do_not_restart_it() {
+        let mut head = after_write(&AclHead::default(), "first");
+        let mut fetch = AclFetch::new(None);
+        assert!(matches!(fetch.next_step(&head), AclFetchStep::ReadAll));
+        for number in 0..10 * RECENT_WRITES_MAX {
+            head = after_write(&head, &format!("token-{number}"));
+            if number % RECENT_WRITES_MAX == 0 {
+                fetch.observe_head(&head);
+            }
+        }
+        let step = fetch.next_step(&head);
+        assert!(matches!(step, AclFetchStep::Read(it) if it.len() == 10 * RECENT_WRITES_MAX));
+        let step = fetch.next_step(&after_write(&head, "later"));
+        assert!(matches!(step, AclFetchStep::Done(it) if it.is_complete));
     }
 }

@@ -117,6 +117,8 @@ impl StoredAcls {
         });
         if record.kind() != RecordKind::Token {
             json["ID"] = json!(record.id);
+        }
+        if !record.name.is_empty() {
             json["Name"] = json!(record.name);
         }
         match &record.content {

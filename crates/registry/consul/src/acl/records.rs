@@ -2,7 +2,10 @@
 //!
 //! A field may be added later, but never renamed or given another meaning.
 
-use super::{ANONYMOUS_TOKEN, AccessLevel, MANAGEMENT_POLICY, Policy, READ_ONLY_POLICY, TokenId};
+use super::{
+    ANONYMOUS_TOKEN, AccessLevel, MANAGEMENT_POLICY, MANAGEMENT_TOKEN, Policy, READ_ONLY_POLICY,
+    TokenId,
+};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::fmt;
@@ -13,7 +16,7 @@ use std::sync::{Arc, LazyLock};
 pub(super) struct AclRecord {
     /// A UUID. For a token, this is its accessor.
     pub(super) id: String,
-    /// Unique among the records of one kind. Empty for a token.
+    /// Unique among policies, and among roles. For a token it is an optional label.
     pub(super) name: String,
     pub(super) description: String,
     /// The Consul datacenter from which the record was imported.
@@ -216,6 +219,16 @@ fn create_built_in_records() -> [Arc<AclRecord>; 3] {
     ]
 }
 
+/// The token of a server's `initial_management`, as the agents that forward to it store it.
+pub(super) fn server_management_token(secret_hash: TokenId) -> AclRecord {
+    let mut token = TokenContent::new("", "1970-01-01T00:00:00Z".to_owned());
+    token.secret = None;
+    token.secret_hash = secret_hash;
+    token.grants.policies.push(MANAGEMENT_POLICY_ID.to_owned());
+    let content = RecordContent::Token(token);
+    Arc::unwrap_or_clone(built_in_record(SERVER_TOKEN_ID, "", MANAGEMENT_TOKEN, content))
+}
+
 fn built_in_record(
     id: &str,
     name: &str,
@@ -248,9 +261,11 @@ fn policy_for_all_resources(access: AccessLevel, access_word: &str) -> RecordCon
 
 /// The ids that begin with this are those of built-in records.
 pub const RESERVED_ID_PREFIX: &str = "00000000-0000-0000-0000-0000000000";
-pub(super) const MANAGEMENT_POLICY_ID: &str = "00000000-0000-0000-0000-000000000001";
+/// The id of the policy `global-management`.
+pub const MANAGEMENT_POLICY_ID: &str = "00000000-0000-0000-0000-000000000001";
 const READ_ONLY_POLICY_ID: &str = "00000000-0000-0000-0000-000000000002";
 pub(super) const ANONYMOUS_ID: &str = "00000000-0000-0000-0000-000000000002";
+pub(super) const SERVER_TOKEN_ID: &str = "00000000-0000-0000-0000-000000000099";
 
 /// The names of the templated policies that agents have.
 pub(super) const TEMPLATES: [(&str, IdentityKind); 3] = [

@@ -8,6 +8,7 @@ use super::records::{AclRecord, RecordContent, RecordKind, built_in_records};
 use super::{Policy, TokenId, TokenPermissions};
 use base::WallTime;
 use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
 
 /// The copy.
@@ -25,6 +26,8 @@ pub struct StoredAcls {
     revision: Option<u64>,
     /// The zxid of the last write; 0 if there has been none.
     index: u64,
+    /// The latest updates, oldest first. A server passes them on to the agents that forward to it.
+    recent: Arc<VecDeque<AppliedUpdate>>,
     /// Whether the agent has ever read the ensemble, in this run or an earlier one.
     pub(super) has_copy: bool,
     /// The time by which tokens expire.
@@ -33,6 +36,12 @@ pub struct StoredAcls {
     pub is_reachable: bool,
     /// Whether the last success is so long ago that the down policy applies.
     pub is_outdated: bool,
+}
+
+#[derive(Clone, Debug)]
+struct AppliedUpdate {
+    revision_before: u64,
+    znodes: Arc<[String]>,
 }
 
 #[derive(Debug)]
@@ -73,9 +82,10 @@ impl StoredAcls {
         AclFetch::new(self.revision)
     }
 
-    /// Applies the result of that pass. Returns whether the copy has a new revision.
+    /// Applies the result of that pass. Returns whether the copy has changed.
     pub fn apply_update(&mut self, update: AclUpdate) -> bool {
-        let is_new = self.revision != Some(update.revision);
+        let is_new = self.revision != Some(update.revision) || self.differs_from(&update);
+        self.remember_update(&update);
         if update.is_complete {
             self.records = RedBlackTreeMapSync::default();
             self.tokens = RedBlackTreeMapSync::default();
@@ -94,6 +104,60 @@ impl StoredAcls {
         self.index = update.index;
         self.has_copy = true;
         is_new
+    }
+
+    /// A server's own management token can change without a new revision.
+    fn differs_from(&self, update: &AclUpdate) -> bool {
+        let mut records = update.records.iter();
+        records.any(|(name, new)| self.records.get(name).map(Arc::as_ref) != new.as_ref())
+    }
+
+    fn remember_update(&mut self, update: &AclUpdate) {
+        if update.is_complete {
+            self.recent = Arc::default();
+            return;
+        }
+        let Some(revision_before) = self.revision.filter(|old| *old != update.revision) else {
+            return;
+        };
+        let recent = Arc::make_mut(&mut self.recent);
+        let znodes = update.records.keys().cloned().collect();
+        recent.push_back(AppliedUpdate { revision_before, znodes });
+        if recent.len() > RECENT_UPDATES_MAX {
+            recent.pop_front();
+        }
+    }
+
+    /// Brings another agent's copy from its revision to this one's. The update has no secrets.
+    pub(super) fn update_since(&self, revision: Option<u64>) -> Option<AclUpdate> {
+        let own = self.revision?;
+        let first = self.recent.iter().position(|it| Some(it.revision_before) == revision);
+        let is_complete = first.is_none() && revision != Some(own);
+        let mut records = BTreeMap::new();
+        if is_complete {
+            for (name, record) in &self.records {
+                records.insert(name.clone(), Some(record.without_secret()));
+            }
+        } else {
+            let missed = self.recent.range(first.unwrap_or(self.recent.len())..);
+            for name in missed.flat_map(|update| update.znodes.iter()) {
+                let record = self.records.get(name).map(|record| record.without_secret());
+                records.insert(name.clone(), record);
+            }
+        }
+        Some(AclUpdate { revision: own, index: self.index, is_complete, records })
+    }
+
+    /// Whether the copy is from the agent's file, and has not been refreshed since.
+    #[must_use]
+    pub fn is_unconfirmed(&self) -> bool {
+        self.has_copy && self.revision.is_none()
+    }
+
+    /// `None` until the agent has read the ACLs since its start.
+    #[must_use]
+    pub fn revision(&self) -> Option<u64> {
+        self.revision
     }
 
     /// The zxid of the last write that the copy has; 0 if there has been none.
@@ -221,3 +285,6 @@ impl StoredToken {
         StoredToken { record: Arc::clone(record), permissions: Default::default() }
     }
 }
+
+/// An agent that has missed more updates gets all records from its server.
+const RECENT_UPDATES_MAX: usize = 256;

@@ -1,6 +1,7 @@
 //! Validates a write of a token, a policy or a role against the agent's copy, and plans its znodes.
 //!
-//! Invariant: no two records of one kind share an id or a name, and no two tokens share a secret.
+//! Invariant: no two records of one kind share an id, no two policies or roles share a name, and no
+//! two tokens share a secret.
 //! The check uses the copy, so the host must commit a plan only if the head is still the copy's.
 
 use super::fetch::AclHead;
@@ -187,7 +188,7 @@ impl WritePlanner<'_> {
         };
         let id = self.take_id(&mut fields, old)?;
         let name = if kind == RecordKind::Token {
-            String::new()
+            fields.take_string("Name")?
         } else {
             self.take_name(&mut fields, &id)?
         };

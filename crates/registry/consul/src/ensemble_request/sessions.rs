@@ -21,8 +21,9 @@ pub(crate) fn parse_create(
     _rest: &str,
     agent_info: &AgentInfo,
 ) -> ParsedRequest {
-    let session =
-        parse_session(request.body, agent_info).map_err(|rejection| rejection.to_response())?;
+    let owner = request.origin.unwrap_or(&agent_info.name);
+    let session = parse_session(request.body, owner, &agent_info.datacenter)
+        .map_err(|rejection| rejection.to_response())?;
     Ok((EnsembleAction::CreateSession(session), ResponseFormat::Sessions))
 }
 
@@ -68,8 +69,13 @@ fn require_name(name: &str, what: &str) -> Result<String, ApiResponse> {
     if name.is_empty() { Err(bad_request(&format!("Missing {what}"))) } else { Ok(name.to_owned()) }
 }
 
-/// Parses the body of a request to create a session. An empty body selects all defaults.
-fn parse_session(body: &[u8], agent_info: &AgentInfo) -> Result<SessionRecord, HttpRejection> {
+/// Parses the body of a request to create a session for the agent `owner`. An empty body selects all
+/// defaults.
+pub(super) fn parse_session(
+    body: &[u8],
+    owner: &str,
+    datacenter: &str,
+) -> Result<SessionRecord, HttpRejection> {
     if body.len() > SESSION_MAX_BYTES {
         let text = format!("a session must not exceed {SESSION_MAX_BYTES} bytes");
         return Err(HttpRejection::new(413, text));
@@ -95,8 +101,8 @@ fn parse_session(body: &[u8], agent_info: &AgentInfo) -> Result<SessionRecord, H
         (fields.take_string("Name")?, fields.take_string("Node")?, fields.take_string("TTL")?);
     let session = SessionRecord {
         name,
-        node: agent_info.name.clone(),
-        agent: SessionRecord::agent_id(&agent_info.name, &agent_info.datacenter),
+        node: owner.to_owned(),
+        agent: SessionRecord::agent_id(owner, datacenter),
         delay_ms: u64::try_from(delay.as_millis()).unwrap_or(0),
         deletes: parse_delete_behavior(&fields.take_string("Behavior")?)?,
         ttl_ms: parse_ttl_ms(&ttl)?,
@@ -105,9 +111,9 @@ fn parse_session(body: &[u8], agent_info: &AgentInfo) -> Result<SessionRecord, H
         service_checks: parse_service_checks(&mut fields)?,
     };
     // Unknown fields are not rejected: this is the only request in which Consul accepts them.
-    if !node.is_empty() && !node.eq_ignore_ascii_case(&agent_info.name) {
+    if !node.is_empty() && !node.eq_ignore_ascii_case(owner) {
         let text = "Missing node registration: a session must belong to the agent that creates it";
-        return Err(HttpRejection::new(500, format!("{text}, which is {:?}", agent_info.name)));
+        return Err(HttpRejection::new(500, format!("{text}, which is {owner:?}")));
     }
     Ok(session)
 }

@@ -93,6 +93,7 @@ pub(crate) static ROUTES: &[Route] = &[
     any_method(Exact("/v1/quorate/notes"), Agent(AgentEndpoint::Notes)),
     any_method(Exact("/v1/quorate/services"), Agent(AgentEndpoint::ServiceSummary)),
     any_method(Prefix("/v1/quorate/why/"), Agent(AgentEndpoint::ExplainService)),
+    any_method(Exact(IMPORT_PATH), Agent(AgentEndpoint::Import)),
     // Some clients probe the root path to see whether the agent is up.
     any_method(Exact("/"), Greeting),
     // The rest of Consul's API. These rows also apply if the host does not serve a route above, as
@@ -137,6 +138,8 @@ pub(crate) static ROUTES: &[Route] = &[
 
 /// Consul's endpoint for the cluster's encryption keys.
 pub const KEYRING_PATH: &str = "/v1/operator/keyring";
+/// The endpoint that takes an [`ImportBatch`](crate::ImportBatch).
+pub const IMPORT_PATH: &str = "/v1/quorate/import";
 
 const fn get(path: PathPattern, handler: Handler) -> Route {
     Route { method: Some("GET"), path, handler }

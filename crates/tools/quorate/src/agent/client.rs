@@ -1,6 +1,7 @@
 //! The commands that query or control a running agent through its HTTP API.
 
-use agent::{AclImportReport, InstanceExplanation, percent_encode};
+use super::migration::{self, ConsulFlags};
+use agent::{InstanceExplanation, percent_encode};
 use clap::{Args, Subcommand, ValueEnum};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -63,7 +64,29 @@ pub(super) enum Command {
         #[command(flatten)]
         agent: AgentApiFlags,
     },
-    /// Remove a failed agent and its services from the catalog
+    /// Save the final keys, sessions and ACLs of a Consul datacenter, while you stop it
+    ///
+    /// Point it at Consul's leader, with a management token. It asks you to stop the other servers,
+    /// and reads the leader once that has lost its quorum. If Consul has only one server, the command
+    /// makes it leave. The file has the tokens' secrets.
+    ExportConsul {
+        /// The file to create
+        file: PathBuf,
+        #[command(flatten)]
+        consul: ConsulFlags,
+    },
+    /// Import the file of export-consul, and serve keys and locks from then on
+    ImportConsul {
+        /// The file of export-consul
+        #[arg(required_unless_present = "empty")]
+        file: Option<PathBuf>,
+        /// Import nothing, because Consul's data is lost or not needed. Stop Consul first
+        #[arg(long, conflicts_with = "file")]
+        empty: bool,
+        #[command(flatten)]
+        agent: AgentApiFlags,
+    },
+    /// Remove a failed agent and its services from the catalog, and a failed server's vote
     ForceLeave {
         /// Also remove it from the list of members
         #[arg(long)]
@@ -80,32 +103,12 @@ pub(super) enum Command {
 pub(super) struct AgentApiFlags {
     /// Address of the agent's HTTP API
     #[arg(long, value_name = "HOST:PORT | URL", default_value = "127.0.0.1:8500")]
-    http: String,
+    pub(super) http: String,
     #[command(flatten)]
-    credentials: web::ClientFlags,
+    pub(super) credentials: web::ClientFlags,
     /// Print JSON
     #[arg(long)]
-    json: bool,
-}
-
-/// The Consul to import from.
-#[derive(Debug, Args)]
-pub(super) struct ConsulFlags {
-    /// Address of Consul's HTTP API
-    #[arg(long, value_name = "HOST:PORT | URL")]
-    consul: String,
-    /// File with a token for Consul
-    #[arg(long, value_name = "FILE")]
-    consul_token_file: PathBuf,
-    /// PEM file with the CAs of Consul's certificate
-    #[arg(long, value_name = "FILE")]
-    consul_tls_ca: Option<PathBuf>,
-    /// PEM file with a client certificate for Consul
-    #[arg(long, value_name = "FILE")]
-    consul_tls_cert: Option<PathBuf>,
-    /// PEM file with that certificate's private key
-    #[arg(long, value_name = "FILE", requires = "consul_tls_cert")]
-    consul_tls_key: Option<PathBuf>,
+    pub(super) json: bool,
 }
 
 #[derive(Debug, Deserialize)]
@@ -137,7 +140,7 @@ struct DatacenterKeyCounts {
     num_nodes: u32,
 }
 
-type BoxError = Box<dyn std::error::Error>;
+pub(super) type BoxError = Box<dyn std::error::Error>;
 
 pub(super) fn run(command: &Command, out: &mut impl Write) -> Result<(), BoxError> {
     match command {
@@ -168,7 +171,11 @@ pub(super) fn run(command: &Command, out: &mut impl Write) -> Result<(), BoxErro
         Command::Join { address, agent } => {
             agent.put(&format!("/v1/agent/join/{}", percent_encode(address)))
         }
-        Command::ImportAcls { consul, agent } => import_acls(consul, agent, out),
+        Command::ImportAcls { consul, agent } => migration::import_acls(consul, agent, out),
+        Command::ExportConsul { file, consul } => migration::export_consul(file, consul, out),
+        Command::ImportConsul { file, agent, .. } => {
+            migration::import_consul(file.as_deref(), agent, out)
+        }
         Command::Leave(agent) => agent.put("/v1/agent/leave"),
         Command::Reload(agent) => agent.put("/v1/agent/reload"),
         Command::ForceLeave { prune, name, agent } => {
@@ -209,7 +216,7 @@ impl AgentApiFlags {
 }
 
 /// Returns the status and the body of the response.
-fn send_request(
+pub(super) fn send_request(
     client: &web::Client,
     address: &str,
     method: Method,
@@ -220,42 +227,9 @@ fn send_request(
     let answer = client.send_with_notice(request.map_err(|error| error.to_string())?, TIMEOUT);
     let answer = answer.map_err(|error| format!("no agent responds at {address}: {error}"))?;
     let status = answer.status.as_u16();
-    Ok((status, answer.text().map_err(|error| error.to_string())?.trim_end().to_owned()))
-}
-
-fn import_acls(
-    from: &ConsulFlags,
-    to: &AgentApiFlags,
-    out: &mut impl Write,
-) -> Result<(), BoxError> {
-    let identity = [from.consul_tls_cert.clone(), from.consul_tls_key.clone()];
-    let token_file = Some(from.consul_token_file.clone());
-    let consul = web::ClientFlags::from_files(from.consul_tls_ca.clone(), identity, token_file);
-    let consul = consul.build_client(&from.consul, None)?;
-    let agent = to.credentials.build_client(&to.http, None)?;
-    let AclImportReport { imported: [policies, roles, tokens], deleted, problems } =
-        agent::import_acls(
-            &|method, path, body| send_request(&consul, &from.consul, method, path, body),
-            &|method, path, body| send_request(&agent, &to.http, method, path, body),
-        )?;
-    if to.json {
-        let imported = json!({ "policies": policies, "roles": roles, "tokens": tokens });
-        writeln!(
-            out,
-            "{}",
-            json!({ "imported": imported, "deleted": deleted, "problems": problems })
-        )?;
-    } else {
-        writeln!(out, "imported: policies {policies}, roles {roles}, tokens {tokens}")?;
-        writeln!(out, "deleted, because Consul no longer has them: {deleted}")?;
-        for problem in &problems {
-            writeln!(out, "left out: {}", escape_controls(problem))?;
-        }
-    }
-    match problems.len() {
-        0 => Ok(()),
-        count => Err(format!("{count} of Consul's records were left out").into()),
-    }
+    // All keys of a datacenter come in one response, which `text` would truncate.
+    let text = io::read_to_string(answer).map_err(|error| error.to_string())?;
+    Ok((status, text.trim_end().to_owned()))
 }
 
 fn print_members(mut members: Vec<ListedAgent>, out: &mut impl Write) -> io::Result<()> {
@@ -334,7 +308,7 @@ fn print_instance_explanations(
 }
 
 /// Replaces control characters in untrusted text, so that a terminal cannot interpret them.
-fn escape_controls(text: &str) -> String {
+pub(super) fn escape_controls(text: &str) -> String {
     text.chars().map(|char| if char.is_control() { '\u{fffd}' } else { char }).collect()
 }
 

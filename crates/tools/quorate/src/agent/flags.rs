@@ -1,6 +1,7 @@
 //! Combines Quorate's flags with Consul's flags, environment and files into an agent's options.
 
 use super::interfaces;
+use super::member::InProcessRunner;
 use crate::serve::parse_key_value;
 use agent::config::{
     AgentConfigSources, Config, HostEnvironment, LoadedConfig, Secret, flag_takes_next_argument,
@@ -12,9 +13,10 @@ use std::ffi::OsString;
 use std::fmt::Display;
 use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// Quorate's own flags. They override Consul's flags and files.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub(super) struct AgentFlags {
     /// Node name of this agent, which must be unique in the datacenter [default: the host name]
     #[arg(long, value_name = "NAME")]
@@ -139,6 +141,8 @@ impl AgentFlags {
         }
         options.keys = self.keyring(&options, &mut warnings)?;
         options.login = ensemble_credentials(&options.config)?;
+        options.member_runner = Some(Arc::new(InProcessRunner));
+        warnings.extend(options.warnings().into_iter().map(str::to_owned));
         Ok((options, warnings))
     }
 

@@ -7,7 +7,7 @@ use crate::notify;
 use crate::serve::{BAD_CONFIG, EXIT_FAILURE, fail, raise_file_limit};
 use crate::signals::ShutdownSignals;
 use agent::config::{AgentConfigSources, Config};
-use agent::{Agent, AgentOptions, ControlRequest};
+use agent::{Agent, AgentOptions, ControlRequest, MemberFailure};
 use clap::Args;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -94,18 +94,28 @@ struct AgentRunner<'a> {
     config: Config,
 }
 
+/// Why an agent ends.
+enum AgentEnd {
+    Leave,
+    /// It stops without leaving.
+    Stop,
+    NameConflict(std::net::SocketAddr),
+    MemberFailed(MemberFailure),
+}
+
 impl AgentRunner<'_> {
     fn run_until_stopped(&self, mut options: AgentOptions) -> Result<(), String> {
         let mut signals = ShutdownSignals::install(true)
             .map_err(|error| format!("cannot handle signals: {error}"))?;
         signals.reports_hangup = true;
         raise_file_limit();
+        server::set_abort_hook(logging::flush);
         // Gossip gets its own worker thread, so that API requests never delay it.
         let runtime =
             Builder::new_multi_thread().worker_threads(WORKER_THREADS).enable_all().build();
         let runtime = runtime.map_err(|error| format!("cannot start threads: {error}"))?;
         let store = DevStore::start_for(&mut options).map_err(|error| format!("-dev: {error}"))?;
-        let name = options.name.clone();
+        let (name, is_server) = (options.name.clone(), options.is_server());
         let scheme = options.protection.scheme();
         let mut agent =
             runtime.block_on(Agent::start(options)).map_err(|error| error.to_string())?;
@@ -121,24 +131,9 @@ impl AgentRunner<'_> {
             );
         }
         notify::send_status("READY=1");
-        let leaves = loop {
-            match signals.wait_or_complete(agent.next_control_request()) {
-                Ok("SIGHUP") => drop(self.reload(&runtime, &mut agent)),
-                Err(ControlRequest::Reload(result)) => {
-                    drop(result.send(self.reload(&runtime, &mut agent)))
-                }
-                Ok("SIGINT") => break Ok(self.config.skip_leave_on_interrupt != Some(true)),
-                Ok(_) => break Ok(self.config.leave_on_terminate != Some(false)),
-                Err(ControlRequest::Leave) => break Ok(true),
-                Err(ControlRequest::NameConflict(holder)) => {
-                    break Err(format!(
-                        "the agent at {holder} already has the node name {name:?}: give this agent another name, or stop that agent first"
-                    ));
-                }
-            }
-        };
+        let end = self.wait_for_end(&mut signals, &runtime, &mut agent, is_server);
         signals.exit_on_next_signal();
-        if leaves == Ok(true) {
+        if matches!(end, AgentEnd::Leave) {
             tracing::info!("leaving");
             runtime.block_on(agent.leave());
         } else {
@@ -151,7 +146,44 @@ impl AgentRunner<'_> {
             store.stop();
         }
         drop(self.config.pid_file.as_ref().map(std::fs::remove_file));
-        leaves.map(drop)
+        match end {
+            AgentEnd::Leave | AgentEnd::Stop => Ok(()),
+            AgentEnd::NameConflict(holder) => Err(format!(
+                "the agent at {holder} already has the node name {name:?}: give this agent another name, or stop that agent first"
+            )),
+            AgentEnd::MemberFailed(MemberFailure::Fatal(why)) => Err(why),
+            AgentEnd::MemberFailed(MemberFailure::NeedsRestart(why)) => {
+                tracing::info!("{why}: restarting to recover from the files");
+                logging::flush();
+                Err(format!("cannot restart: {}", crate::own_binary::exec_again()))
+            }
+        }
+    }
+
+    fn wait_for_end(
+        &self,
+        signals: &mut ShutdownSignals,
+        runtime: &Runtime,
+        agent: &mut Agent,
+        is_server: bool,
+    ) -> AgentEnd {
+        // As in Consul, a server keeps its vote and its sessions when it is restarted.
+        let leaves = loop {
+            match signals.wait_or_complete(agent.next_control_request()) {
+                Ok("SIGHUP") => drop(self.reload(runtime, agent)),
+                Err(ControlRequest::Reload(result)) => {
+                    drop(result.send(self.reload(runtime, agent)))
+                }
+                Ok("SIGINT") => break !self.config.skip_leave_on_interrupt.unwrap_or(is_server),
+                Ok(_) => break self.config.leave_on_terminate.unwrap_or(!is_server),
+                Err(ControlRequest::Leave) => break true,
+                Err(ControlRequest::NameConflict(holder)) => return AgentEnd::NameConflict(holder),
+                Err(ControlRequest::MemberFailed(failure)) => {
+                    return AgentEnd::MemberFailed(failure);
+                }
+            }
+        };
+        if leaves { AgentEnd::Leave } else { AgentEnd::Stop }
     }
 
     fn reload(&self, runtime: &Runtime, agent: &mut Agent) -> Result<(), String> {

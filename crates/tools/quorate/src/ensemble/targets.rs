@@ -21,8 +21,8 @@ pub(super) struct MemberAddressFlags {
     /// Admin servers of all members, to use instead of the client ports
     #[arg(long, value_name = "URLS", value_delimiter = ',', group = "members")]
     admin: Vec<String>,
-    /// A member's zoo.cfg, from which to take the hosts, the ports and the token file [default:
-    /// $ZOO_CONF_DIR/zoo.cfg, if that variable is set]
+    /// A member's zoo.cfg, from which to take the hosts, the ports and the token file; or the
+    /// configuration of an agent that is a server [default: $ZOO_CONF_DIR/zoo.cfg, if that variable is set]
     #[arg(long, value_name = "ZOO_CFG", group = "members")]
     config: Option<PathBuf>,
     /// ZooKeeper client properties file, for TLS to the client ports
@@ -59,6 +59,9 @@ impl EnsembleStatusClient {
         auth_file: Option<&Path>,
         change: Reconfig,
     ) -> CliResult<Result<(), quorate_client::Error>> {
+        if matches!(self.ports, StatusPorts::Agents(_)) {
+            return Err("Agents add a server when it starts, and remove it when it leaves.".into());
+        }
         if matches!(self.ports, StatusPorts::Admin(_)) {
             return Err("A reconfiguration needs the client ports: pass --server.".into());
         }
@@ -89,10 +92,11 @@ impl MemberAddressFlags {
             (None, None) => (self.client_ports("127.0.0.1:2181", more)?, None),
             (None, Some(file)) => {
                 let config = config_sources::load_config(&file)?;
-                (
-                    self.ports_from_config(&config, more)?,
-                    config.ensemble.map(|it| it.me.0.cast_signed()),
-                )
+                let ports = match agent_ports(&file)? {
+                    Some(ports) => ports,
+                    None => self.ports_from_config(&config, more)?,
+                };
+                (ports, config.ensemble.map(|it| it.me.0.cast_signed()))
             }
         };
         let runtime = Builder::new_current_thread().enable_all().build()?;
@@ -154,6 +158,18 @@ impl MemberAddressFlags {
             EnsembleEndpoints::new(&format!("{hosts}{more}{chroot}"), &self.properties()?);
         Ok(StatusPorts::Client(Box::new(endpoints.map_err(|error| format!("--server: {error}"))?)))
     }
+}
+
+/// The registry's servers, if `file` is the configuration of one.
+fn agent_ports(file: &Path) -> CliResult<Option<StatusPorts>> {
+    #[cfg(feature = "registry")]
+    if let Some(ports) = crate::agent::server_status_ports(file)? {
+        return Ok(Some(ports));
+    }
+    if config_sources::member_config_file(file)? != file {
+        return Err("--config needs the agent's configuration, which has its gossip key".into());
+    }
+    Ok(None)
 }
 
 fn admin_ports(

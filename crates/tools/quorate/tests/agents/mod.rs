@@ -5,6 +5,8 @@ mod cluster_access;
 mod configuration;
 mod dev;
 mod failures;
+mod moves;
+mod servers;
 mod startup;
 mod stored_acls;
 
@@ -122,6 +124,20 @@ impl Agent {
         let response = self.send(&format!("PUT /v1/{path}"), "", body);
         assert!(response.starts_with("HTTP/1.1 200"), "{path}: {response}");
         response.split_once("\r\n\r\n").unwrap().1.to_owned()
+    }
+
+    /// Runs a command in the agent's directory. Returns whether it succeeded, and all its output.
+    fn run(&self, words: &[&str]) -> (bool, String) {
+        let output = command(words).current_dir(self.dir.path()).output().unwrap();
+        let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+        (output.status.success(), text)
+    }
+
+    /// Creates a session, and returns its id.
+    fn create_session(&self, token: &str, body: &str) -> String {
+        let created = self.put(&format!("session/create?token={token}"), body);
+        let created: serde_json::Value = serde_json::from_str(&created).unwrap();
+        created["ID"].as_str().unwrap().to_owned()
     }
 
     /// Waits until the response to a read contains `text`. If `is_wanted` is false, waits until it

@@ -230,3 +230,46 @@ fn agents_need_no_permission_above_their_path() {
     agent.put("acl/policy?token=root", READ_WEB);
     agent.put("kv/a?token=root", "");
 }
+
+#[test]
+fn a_record_that_was_planted_in_open_znodes_is_set_aside() {
+    let ensemble = Server::start().unwrap();
+    // A stranger can run an agent of its own, and open its znodes.
+    let mut stranger = member("stranger", ensemble.address(), DENY);
+    assert_eq!(status(&bootstrap(&stranger)), "200");
+    stranger.stop(Signal::TERM);
+    let open = "quorate { ensemble_acl = [\"world:anyone:cdrwa\"] }";
+    let mut opener = member("stranger", ensemble.address(), open);
+    opener.logs(r#"admits=["world:anyone"]"#);
+    opener.stop(Signal::TERM);
+
+    let agent = member(
+        "a",
+        ensemble.address(),
+        &format!("{ACL}quorate {{ ensemble_acl = [\"auth::cdrwa\"] }}"),
+    );
+    eventually("the planted token is unknown", || {
+        let response = services(&agent, ROOT);
+        assert_ne!(status(&response), "200");
+        (status(&response) != "403").then_some(response)
+    });
+    agent.logs("set aside the znodes");
+    agent.put("acl/policy?token=root", READ_WEB);
+}
+
+#[test]
+fn a_plain_link_and_an_ensemble_without_acls_give_warnings() {
+    let tls = "encrypt = \"AAECAwQFBgcICQoLDA0ODw==\"\nverify_outgoing = true\n";
+    for (skips, more) in [("yes", tls), ("no", "")] {
+        let ensemble = Server::with(&[("skipACL", skips)]).unwrap();
+        let agent = member("a", ensemble.address(), more);
+        let (is_valid, text) = agent.run(&["agent", "validate", "conf"]);
+        assert!(is_valid, "{text}");
+        for warning in ["it has skipACL", "in plain text"] {
+            assert_eq!(text.contains(warning), skips == "yes", "{text}");
+            if skips == "yes" {
+                agent.logs(warning);
+            }
+        }
+    }
+}

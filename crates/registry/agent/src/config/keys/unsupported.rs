@@ -12,12 +12,7 @@ const fn refused_key(names: &'static str, reason: &'static str) -> KeySpec {
     KeySpec::new(names, KeySupportLevel::Refused, reason)
 }
 
-const fn needs_gossip_key(names: &'static str) -> KeySpec {
-    let reason = "agents use the gossip key, not TLS, to encrypt and authenticate their traffic";
-    KeySpec::new(names, KeySupportLevel::NeedsGossipKey, reason)
-}
-
-const NO_SERVERS: &str = "the registry has no servers and no Raft quorum; all agents are equal";
+const NO_RAFT_SETTING: &str = "Quorate's servers have no such setting";
 const NO_MESH: &str = "Quorate has no service mesh";
 const NO_GRPC: &str = "the agent has no gRPC API";
 const NO_CACHE: &str = "each agent responds from its own replica, without a cache";
@@ -31,18 +26,7 @@ const NO_FILTER: &str =
 
 #[rustfmt::skip]
 pub(super) const KEYS: &[KeySpec] = &[
-    needs_gossip_key(
-        "tls.defaults.verify_outgoing verify_outgoing tls.internal_rpc.verify_outgoing")
-        .with_quiet_values("false"),
-    needs_gossip_key("tls.internal_rpc.verify_incoming verify_incoming_rpc").with_quiet_values("false"),
-    needs_gossip_key(
-        "tls.internal_rpc.verify_server_hostname verify_server_hostname \
-        tls.defaults.verify_server_hostname").with_quiet_values("false"),
-    needs_gossip_key(
-        "tls.internal_rpc.cert_file tls.internal_rpc.key_file tls.internal_rpc.ca_file \
-        tls.internal_rpc.ca_path tls.internal_rpc.tls_min_version \
-        tls.internal_rpc.tls_cipher_suites"),
-    needs_gossip_key("auto_encrypt.tls auto_encrypt.allow_tls").with_quiet_values("false"),
+    ignored_key("tls.internal_rpc.tls_cipher_suites", "the cipher suites are fixed").with_gossip_key(),
     refused_key("auto_config.enabled",
         "no server sends the gossip key, ACL settings and certificates; put them in this \
         agent's files").with_quiet_values("false"),
@@ -53,13 +37,12 @@ pub(super) const KEYS: &[KeySpec] = &[
         "Quorate has no admin partitions to isolate tenants; use a datacenter for each")
         .with_quiet_values("default"),
     ignored_key("read_replica non_voting_server",
-        NO_SERVERS).with_switch("read-replica non-voting-server").with_quiet_values("false"),
-    ignored_key("raft_protocol", NO_SERVERS).with_flag("raft-protocol"),
-    ignored_key("ports.server", NO_SERVERS).with_flag("server-port"),
+        NO_RAFT_SETTING).with_switch("read-replica non-voting-server").with_quiet_values("false"),
+    ignored_key("raft_protocol", NO_RAFT_SETTING).with_flag("raft-protocol"),
     ignored_key("autopilot performance rpc raft_boltdb raft_logstore raft_snapshot_interval \
         raft_snapshot_threshold raft_trailing_logs raft_prevote_disabled server_name \
         server_rejoin_age_max snapshot_agent",
-        NO_SERVERS),
+        NO_RAFT_SETTING),
     ignored_key("auto_config.authorization auto_config.intro_token auto_config.intro_token_file \
         auto_config.server_addresses auto_config.dns_sans auto_config.ip_sans \
         auto_encrypt.dns_san auto_encrypt.ip_san",

@@ -1,0 +1,13 @@
+//! Moves keys, sessions and locks from Consul, so that they have one home at any time.
+//!
+//! Until the import, the ensemble serves no key. Agents pass such requests to Consul if a bridge
+//! does that for them (`proxy`), and refuse them otherwise. The `export` reads Consul only once it
+//! can no longer commit, and the `import` then opens the ensemble.
+
+mod export;
+mod import;
+mod proxy;
+
+pub use export::{ConsulExport, export_consul};
+pub use import::import_consul;
+pub(crate) use proxy::{ConsulKeyProxy, forward_to_consul};

@@ -1,0 +1,173 @@
+//! Reads the final state of a Consul datacenter.
+//!
+//! A lock that Consul grants after the read would have two holders. So the read begins only when
+//! Consul can no longer commit, and comes from the last leader, which has every acknowledged write.
+
+use crate::acl_import::{ConsulAcls, SendRequest, get_json};
+use consul::acl::MANAGEMENT_POLICY_ID;
+use consul::{ConsulKey, ConsulSession};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::io::ErrorKind;
+use std::net::{SocketAddr, TcpStream};
+use std::thread::sleep;
+use std::time::Duration;
+use web::http::Method;
+
+/// The keys, sessions and ACLs of a stopped Consul. It has the tokens' secrets.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", deny_unknown_fields)]
+pub struct ConsulExport {
+    /// All keys, with their locks.
+    pub keys: Vec<ConsulKey>,
+    /// All sessions.
+    pub sessions: Vec<ConsulSession>,
+    /// `None` if Consul has no ACLs.
+    pub(super) acls: Option<ConsulAcls>,
+}
+
+impl std::fmt::Debug for ConsulExport {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "ConsulExport of {} keys", self.keys.len())
+    }
+}
+
+/// Waits until the operator has stopped the other servers of Consul's leader, and then reads it. A
+/// single server is made to leave instead. `say` tells the operator what to do.
+///
+/// # Errors
+/// If Consul refuses the token, or has data that agents cannot store. It has not been stopped then.
+pub fn export_consul(consul: SendRequest<'_>, say: &dyn Fn(&str)) -> Result<ConsulExport, String> {
+    let has_acls = require_management_token(consul)?;
+    let leader: String = read(consul, "/v1/status/leader")?;
+    if get_json(consul, "/v1/agent/self")?["Stats"]["consul"]["leader"] != "true" {
+        return Err(format!("this agent is not Consul's leader: use the server at {leader:?}"));
+    }
+    // A first read finds the problems while Consul still runs.
+    let mut export = ConsulExport::default();
+    export.read_keys(consul)?;
+    let acl_lists = if has_acls { ConsulAcls::read_lists(consul)? } else { Vec::new() };
+    if has_acls {
+        export.acls = Some(ConsulAcls::read(consul)?);
+    }
+    let stale = |method, path: &str, body: &str| {
+        let separator = if path.contains('?') { '&' } else { '?' };
+        consul(method, &format!("{path}{separator}stale"), body)
+    };
+    let mut read_final_state = || {
+        export.read_keys(&stale)?;
+        if has_acls && ConsulAcls::read_lists(&stale)? != acl_lists {
+            export.acls = Some(ConsulAcls::read(&stale)?);
+        }
+        Ok(())
+    };
+    let peers: Vec<String> = read(consul, "/v1/status/peers")?;
+    if peers.len() > 1 {
+        wait_for_lost_quorum(consul, &leader, &peers, say)?;
+        read_final_state()?;
+    } else {
+        say("Consul has one server, which leaves now.");
+        read_while_leaving(consul, &mut read_final_state)?;
+    }
+    Ok(export)
+}
+
+impl ConsulExport {
+    fn read_keys(&mut self, consul: SendRequest<'_>) -> Result<(), String> {
+        self.keys = match consul(Method::GET, "/v1/kv/?recurse", "")? {
+            (200, body) => {
+                serde_json::from_str(&body).map_err(|error| format!("the keys: {error}"))?
+            }
+            (404, _) => Vec::new(),
+            (_, why) => return Err(why),
+        };
+        for key in &self.keys {
+            if let Err(refusal) = key.to_operation() {
+                let why = String::from_utf8_lossy(&refusal.body);
+                return Err(format!("agents cannot store the key {:?}: {why}", key.key));
+            }
+        }
+        self.sessions = read(consul, "/v1/session/list")?;
+        Ok(())
+    }
+}
+
+/// Consul silently omits what a token may not read. Returns whether it has ACLs.
+fn require_management_token(consul: SendRequest<'_>) -> Result<bool, String> {
+    let token: Value = match consul(Method::GET, "/v1/acl/token/self", "")? {
+        (401, _) => return Ok(false),
+        (200, body) => serde_json::from_str(&body).unwrap_or_default(),
+        (_, why) => return Err(format!("the export needs a management token: {why}")),
+    };
+    let mut policies = token["Policies"].as_array().into_iter().flatten();
+    if !policies.any(|policy| policy["ID"] == MANAGEMENT_POLICY_ID) {
+        return Err("the export needs a token with the policy global-management".to_owned());
+    }
+    Ok(true)
+}
+
+fn wait_for_lost_quorum(
+    consul: SendRequest<'_>,
+    leader: &str,
+    peers: &[String],
+    say: &dyn Fn(&str),
+) -> Result<(), String> {
+    let others: Vec<&str> = peers.iter().map(String::as_str).filter(|it| *it != leader).collect();
+    say(&format!(
+        "Stop Consul on the other servers now, without `consul leave`: {}. Keep this one running.",
+        others.join(", ")
+    ));
+    let quorum = peers.len() / 2 + 1;
+    loop {
+        let current: String = read(consul, "/v1/status/leader?stale")?;
+        if !current.is_empty() && current != leader {
+            return Err(format!("Consul has a new leader: run the command again on {current}"));
+        }
+        if read::<Vec<String>>(consul, "/v1/status/peers?stale")?.len() != peers.len() {
+            return Err("a server has left or joined: run the command again".to_owned());
+        }
+        if current.is_empty() {
+            let stopped = others.iter().filter(|address| refuses_connections(address)).count();
+            if peers.len() - stopped < quorum {
+                return Ok(());
+            }
+        }
+        sleep(POLL_INTERVAL);
+    }
+}
+
+/// A server that is only silent may still be part of a quorum.
+fn refuses_connections(address: &str) -> bool {
+    let Ok(address) = address.parse::<SocketAddr>() else { return false };
+    let attempt = TcpStream::connect_timeout(&address, 3 * POLL_INTERVAL);
+    attempt.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
+}
+
+/// A server that leaves refuses everything but stale reads for `leave_drain_time`, and then exits.
+fn read_while_leaving(
+    consul: SendRequest<'_>,
+    read_final_state: &mut dyn FnMut() -> Result<(), String>,
+) -> Result<(), String> {
+    std::thread::scope(|scope| {
+        let leave = scope.spawn(|| consul(Method::PUT, "/v1/agent/leave", ""));
+        while !leave.is_finished() {
+            if let Ok((500, _)) = consul(Method::GET, "/v1/kv/quorate?consistent", "") {
+                return read_final_state().map_err(|error| format!("{error}: {TOO_SLOW}"));
+            }
+            sleep(POLL_INTERVAL);
+        }
+        match leave.join().expect("the request does not panic") {
+            Ok((400.., why)) => Err(format!("Consul does not leave: {why}")),
+            Ok(_) | Err(_) => Err(TOO_SLOW.to_owned()),
+        }
+    })
+}
+
+fn read<T: DeserializeOwned>(consul: SendRequest<'_>, path: &str) -> Result<T, String> {
+    serde_json::from_value(get_json(consul, path)?).map_err(|error| format!("{path}: {error}"))
+}
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const TOO_SLOW: &str = "Consul has exited before it was read. It keeps its data: start it with a \
+    longer performance.leave_drain_time, and run the command again";

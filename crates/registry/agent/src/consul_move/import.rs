@@ -1,0 +1,59 @@
+//! Gives the agents an export of Consul, and has them serve keys from then on.
+
+use super::export::ConsulExport;
+use crate::acl_import::{AclImportReport, SendRequest};
+use consul::{ConsulKey, IMPORT_PATH, ImportBatch};
+use web::http::Method;
+
+/// Imports the ACLs, the keys and the sessions. An interrupted import can be run again. Returns the
+/// report on the ACLs, if Consul had any.
+///
+/// # Errors
+/// If the agent refuses, as it does once an import is complete.
+pub fn import_consul(
+    export: ConsulExport,
+    agent: SendRequest<'_>,
+) -> Result<Option<AclImportReport>, String> {
+    // The ACLs of a second import would bring back the tokens that have been revoked since.
+    send_batch(agent, &ImportBatch::default())?;
+    let acls = export.acls.map(|acls| acls.write(agent)).transpose()?;
+    // A session's TTL runs from its import, so the locks come last.
+    let (free, locked) = export.keys.into_iter().partition(|key| key.session.is_none());
+    send_keys(agent, free)?;
+    for sessions in export.sessions.chunks(BATCH_MAX) {
+        send_batch(agent, &ImportBatch { sessions: sessions.to_vec(), ..ImportBatch::default() })?;
+    }
+    send_keys(agent, locked)?;
+    send_batch(agent, &ImportBatch { is_last: true, ..ImportBatch::default() })?;
+    Ok(acls)
+}
+
+fn send_keys(agent: SendRequest<'_>, keys: Vec<ConsulKey>) -> Result<(), String> {
+    let mut batch = ImportBatch::default();
+    let mut batch_bytes = 0;
+    for key in keys {
+        // Writing a key also writes each directory above it.
+        let depth = 1 + key.key.matches('/').count();
+        let bytes = depth * (3 * key.key.len() + 100) + key.value.as_ref().map_or(0, String::len);
+        if batch.keys.len() == BATCH_MAX || batch_bytes + bytes > BATCH_MAX_BYTES {
+            send_batch(agent, &std::mem::take(&mut batch))?;
+            batch_bytes = 0;
+        }
+        batch.keys.push(key);
+        batch_bytes += bytes;
+    }
+    send_batch(agent, &batch)
+}
+
+fn send_batch(agent: SendRequest<'_>, batch: &ImportBatch) -> Result<(), String> {
+    let body = serde_json::to_string(batch).expect("all keys are texts");
+    match agent(Method::PUT, IMPORT_PATH, &body)? {
+        (200, _) => Ok(()),
+        (_, why) => Err(format!("the agent: {why}")),
+    }
+}
+
+/// Keys or sessions in one request.
+const BATCH_MAX: usize = 64;
+/// Half of what one write to the ensemble may have. A larger key goes alone.
+const BATCH_MAX_BYTES: usize = 500_000;

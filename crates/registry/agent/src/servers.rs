@@ -1,0 +1,37 @@
+//! Servers: agents that run a Raft member for the keys, sessions and ACLs of their datacenter, and
+//! the agents that forward to them.
+//!
+//! A server uses its own member as any agent uses an external ensemble. The member accepts clients
+//! only on loopback, and only with a certificate that the server has just made.
+//!
+//! | module | role |
+//! |---|---|
+//! | `connection`, `requests` | what agents send to a server's gossip port, and how |
+//! | `forwarder` | the side of an agent that is no server |
+//! | `endpoint` | the side of the server |
+//! | `member`, `founding`, `files` | starts the member, and founds or joins the ensemble |
+//! | `voters` | changes the members through the log, and reports them |
+//!
+//! # Invariants
+//!
+//! - The server checks the token of a forwarded request. No response has another token's secret
+//!   unless that token may read it.
+//! - Silence removes no voter. Only `leave`, `force-leave` and `remove-peer` do.
+
+mod connection;
+mod endpoint;
+mod files;
+mod forwarder;
+mod founding;
+mod member;
+mod requests;
+mod status_reader;
+mod voters;
+
+pub(crate) use connection::{ServerAcceptor, ServerDialer};
+pub(crate) use endpoint::ServerEndpoint;
+pub use files::member_config_path;
+pub(crate) use forwarder::Forwarder;
+pub(crate) use member::EmbeddedMember;
+pub use member::{MemberFailure, MemberRunner, RunningMember};
+pub use status_reader::ServerStatusReader;

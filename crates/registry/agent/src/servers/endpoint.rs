@@ -1,0 +1,182 @@
+//! Serves the connections of the agents that forward to this server, and of the other servers.
+
+use super::connection::{Caller, IDLE_MAX, REQUEST_MAX_BYTES, ServerAcceptor, ServerConnection};
+use super::member::EmbeddedMember;
+use super::requests::{ServerRequest, ServerResponse};
+use crate::datacenters::ForwardedResponse;
+use crate::ensemble::{EnsembleClient, EnsembleError};
+use crate::http_api::HttpApi;
+use crate::peer_requests::ForwardedHttpRequest;
+use crate::rpc::ServerTransport;
+use consul::kv::SessionRecord;
+use consul::{ApiRequest, ApiResponse, QuorumEndpoint};
+use serde::Serialize;
+use std::io;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+use tokio::net::TcpStream;
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+#[derive(Clone, Debug)]
+pub(crate) struct ServerEndpoint(Arc<ServerEndpointInner>);
+
+#[derive(Debug)]
+struct ServerEndpointInner {
+    acceptor: ServerAcceptor,
+    datacenter: String,
+    http_api: HttpApi,
+    ensemble: EnsembleClient,
+    member: EmbeddedMember,
+    connections: Arc<Semaphore>,
+    last_refusal_logged: Mutex<Option<Instant>>,
+}
+
+impl ServerEndpoint {
+    pub(crate) fn new(
+        acceptor: ServerAcceptor,
+        datacenter: &str,
+        http_api: HttpApi,
+        member: EmbeddedMember,
+        connections_max: usize,
+    ) -> ServerEndpoint {
+        ServerEndpoint(Arc::new(ServerEndpointInner {
+            acceptor,
+            datacenter: datacenter.to_owned(),
+            http_api,
+            ensemble: member.ensemble().clone(),
+            member,
+            connections: Arc::new(Semaphore::new(connections_max)),
+            last_refusal_logged: Mutex::default(),
+        }))
+    }
+
+    /// Serves a connection in a task of its own. At the limit the agent tries another server.
+    pub(crate) fn accept(&self, socket: TcpStream, transport: ServerTransport) {
+        let (endpoint, remote) = (self.clone(), socket.peer_addr().ok());
+        let Ok(seat) = Arc::clone(&self.0.connections).try_acquire_owned() else {
+            return self.log_refusal(remote, &io::Error::other("too many connections"));
+        };
+        tokio::spawn(async move {
+            let accepted = timeout(IO_TIMEOUT, endpoint.0.acceptor.accept(socket, transport)).await;
+            match accepted.map_err(io::Error::from).flatten() {
+                // The agent connects again after an error.
+                Ok((connection, caller)) => drop(endpoint.serve(connection, &caller).await),
+                Err(error) => endpoint.log_refusal(remote, &error),
+            }
+            drop(seat);
+        });
+    }
+
+    fn log_refusal(&self, remote: Option<std::net::SocketAddr>, error: &io::Error) {
+        let mut last = self.0.last_refusal_logged.lock().unwrap_or_else(PoisonError::into_inner);
+        if last.is_none_or(|at| at.elapsed() > REFUSAL_LOG_INTERVAL) {
+            *last = Some(Instant::now());
+            tracing::warn!(?remote, %error, "refused another agent's connection");
+        }
+    }
+
+    async fn serve(&self, mut connection: ServerConnection, caller: &Caller) -> io::Result<()> {
+        loop {
+            let request: ServerRequest =
+                timeout(2 * IDLE_MAX, connection.receive(REQUEST_MAX_BYTES)).await??;
+            let response = tokio::select! {
+                response = self.handle(&request, caller) => response,
+                () = connection.closed(), if request.is_read() => return Ok(()),
+            };
+            timeout(SEND_MAX, connection.send(&response)).await??;
+        }
+    }
+
+    async fn handle(&self, request: &ServerRequest, caller: &Caller) -> ServerResponse {
+        let ServerEndpointInner { ensemble, member, datacenter, .. } = &*self.0;
+        if request.needs_quorum()
+            && let Err(error) = ensemble.connected_client().await
+        {
+            return ServerResponse::Unavailable(error.to_string());
+        }
+        let agent = SessionRecord::agent_id(&caller.name, datacenter);
+        match request {
+            ServerRequest::Http(request) => self.handle_http(request, caller).await,
+            ServerRequest::Heartbeat(grace) => {
+                repeatable(ensemble.record_heartbeat(&agent, *grace).await)
+            }
+            ServerRequest::WaitForAcls(revision, within) => {
+                ensemble.wait_for_acl_change(*revision, *within).await;
+                ServerResponse::json(&())
+            }
+            ServerRequest::FetchAcls(revision) => {
+                repeatable(ensemble.acl_update_for_agent(*revision).await)
+            }
+            ServerRequest::ListSessions => repeatable(ensemble.sessions_of(&agent).await),
+            ServerRequest::EndSession(id) => repeatable(ensemble.end_session_of(&agent, id).await),
+            ServerRequest::EndAllSessions => {
+                ensemble.end_agent_sessions(&agent).await;
+                ServerResponse::json(&())
+            }
+            ServerRequest::ForceLeave(name, token) => {
+                let done = self.0.http_api.force_leave_for_agent(name, token).await;
+                http_result(done.err().unwrap_or_else(|| ApiResponse::text(200, "")))
+            }
+            ServerRequest::Describe => ServerResponse::json(&member.report()),
+            ServerRequest::Join if caller.may_be_server => {
+                repeatable(member.add_observer(&caller.name).await)
+            }
+            ServerRequest::Join => {
+                ServerResponse::Failed("a server needs a server's certificate".to_owned())
+            }
+        }
+    }
+
+    async fn handle_http(&self, request: &ForwardedHttpRequest, caller: &Caller) -> ServerResponse {
+        let request = match request.to_request() {
+            Ok(request) => ApiRequest { origin: Some(&caller.name), ..request },
+            Err(response) => return http_result(response),
+        };
+        let ensemble = &self.0.ensemble;
+        // As in Consul, a server lists the voters that it knows even without a leader.
+        let needs_quorum = request.quorum_endpoint() != Some(QuorumEndpoint::Peers);
+        if needs_quorum && let Err(error) = ensemble.connected_client().await {
+            return ServerResponse::Unavailable(error.to_string());
+        }
+        let response = self.0.http_api.answer_for_agent(&request).await;
+        if request.method == "GET" && response.status == 500 && !ensemble.is_connected() {
+            return ServerResponse::Unavailable("the server has lost its quorum".to_owned());
+        }
+        http_result(response)
+    }
+}
+
+impl ServerRequest {
+    /// Whether the request changes nothing, and so can be abandoned and repeated.
+    pub(super) fn is_read(&self) -> bool {
+        match self {
+            ServerRequest::Http(request) => request.method == "GET",
+            // Other callers share the pass of a fetch.
+            _ => matches!(self, ServerRequest::WaitForAcls(..)),
+        }
+    }
+
+    /// An HTTP request decides that itself.
+    fn needs_quorum(&self) -> bool {
+        !matches!(self, ServerRequest::Describe | ServerRequest::Http(_))
+    }
+}
+
+/// The response to a request that the agent may send to another server after any failure.
+fn repeatable(result: Result<impl Serialize, EnsembleError>) -> ServerResponse {
+    match result {
+        Ok(value) => ServerResponse::json(&value),
+        Err(error) => ServerResponse::Unavailable(error.to_string()),
+    }
+}
+
+fn http_result(response: ApiResponse) -> ServerResponse {
+    let bytes = minicbor::to_vec(ForwardedResponse::new(response)).expect("memory never fails");
+    ServerResponse::Done(bytes.into())
+}
+
+const IO_TIMEOUT: Duration = Duration::from_secs(10);
+/// A response may have a hundred megabytes.
+const SEND_MAX: Duration = Duration::from_secs(120);
+const REFUSAL_LOG_INTERVAL: Duration = Duration::from_secs(10);

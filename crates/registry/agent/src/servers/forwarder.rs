@@ -1,0 +1,244 @@
+//! Passes requests for keys, sessions and ACLs to a server, with the caller's token.
+//!
+//! An agent without an ensemble begins to forward when it first sees a server. It never stops, so
+//! that a partition cannot make it forget the stored tokens.
+
+mod acl_copy;
+mod sessions;
+
+use super::connection::ServerDialer;
+use super::requests::{ServerRequest, ServerResponse};
+use crate::acl_passes::AclPasses;
+use crate::cluster_view::{ClusterWatch, KnownServer};
+use crate::datacenters::ForwardedResponse;
+use crate::host::GossipHost;
+use crate::options::AgentOptions;
+use crate::peer_requests::ForwardedHttpRequest;
+use crate::start::random_seeded_rng;
+use agent_core::ServerRotation;
+use consul::{ApiRequest, ApiResponse, QuorumEndpoint};
+use serde::de::DeserializeOwned;
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::timeout;
+
+#[derive(Clone, Debug)]
+pub(crate) struct Forwarder(Arc<ForwarderInner>);
+
+#[derive(Debug)]
+struct ForwarderInner {
+    host: GossipHost,
+    cluster: ClusterWatch,
+    dialer: ServerDialer,
+    datacenter: String,
+    is_active: AtomicBool,
+    rotation: Mutex<ServerRotation>,
+    acl_passes: AclPasses<()>,
+    sessions: sessions::CheckedSessions,
+    /// The agent's own `session_grace`. Without it the servers' applies.
+    session_grace: Option<Duration>,
+}
+
+/// Why a request has no result.
+#[derive(Clone, Debug, thiserror::Error)]
+enum ForwardError {
+    #[error("No known Consul servers: {0}")]
+    Unreachable(String),
+    #[error("No cluster leader: {0}")]
+    NoQuorum(String),
+    /// The request may have been executed.
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl Forwarder {
+    /// Call it inside the runtime that will drive the connections.
+    pub(crate) fn start(
+        options: &AgentOptions,
+        host: GossipHost,
+        cluster: ClusterWatch,
+    ) -> Forwarder {
+        let has_seen_servers = host.data_dir().is_some_and(|dir| dir.has_seen_servers());
+        let position = random_seeded_rng().below(u64::from(u16::MAX)) as usize;
+        let forwarder = Forwarder(Arc::new(ForwarderInner {
+            host,
+            cluster,
+            dialer: ServerDialer::new(options),
+            datacenter: options.datacenter.clone(),
+            is_active: AtomicBool::new(false),
+            rotation: Mutex::new(ServerRotation::new(position)),
+            acl_passes: AclPasses::default(),
+            sessions: sessions::CheckedSessions::default(),
+            session_grace: options.config.quorate.session_grace,
+        }));
+        if has_seen_servers || options.config.quorate.embedded_ensemble {
+            forwarder.activate();
+        }
+        tokio::spawn(forwarder.clone().wait_for_servers());
+        forwarder
+    }
+
+    /// Whether this agent's cluster has servers.
+    pub(crate) fn is_active(&self) -> bool {
+        self.0.is_active.load(Ordering::SeqCst)
+    }
+
+    async fn wait_for_servers(self) {
+        if self.0.cluster.clone().wait_for(|view| !view.servers.is_empty()).await.is_err() {
+            return;
+        }
+        if !self.is_active() {
+            self.activate();
+        }
+        let Some(dir) = self.0.host.data_dir().filter(|dir| !dir.has_seen_servers()).cloned()
+        else {
+            return;
+        };
+        let saved = tokio::task::spawn_blocking(move || dir.save_servers_seen()).await;
+        if let Err(error) = saved.map_err(io::Error::other).flatten() {
+            tracing::warn!(%error, "cannot record that this cluster has servers");
+        }
+    }
+
+    fn activate(&self) {
+        self.0.host.load_acl_copy(&self.0.datacenter);
+        self.0.is_active.store(true, Ordering::SeqCst);
+        tokio::spawn(self.clone().follow_acls());
+        tokio::spawn(self.clone().send_heartbeats());
+        tokio::spawn(self.clone().end_sessions_with_failed_checks());
+    }
+
+    /// Has a server handle a client's request.
+    pub(crate) async fn forward(&self, request: &ApiRequest<'_>) -> ApiResponse {
+        let is_blocking = request.parameter("index").is_some();
+        let within = if is_blocking { BLOCKING_QUERY_MAX } else { REQUEST_MAX };
+        let forwarded = ForwardedHttpRequest::new(request, &self.0.host.acl());
+        match self.call(&ServerRequest::Http(forwarded), within).await {
+            Err(ForwardError::NoQuorum(_))
+                if request.quorum_endpoint() == Some(QuorumEndpoint::Leader) =>
+            {
+                ApiResponse::json(200, "\"\"".into())
+            }
+            result => to_api_response(result),
+        }
+    }
+
+    /// Has a server end the sessions of a failed agent, and remove its vote.
+    pub(crate) async fn force_leave(&self, name: &str, token: &str) -> Result<(), ApiResponse> {
+        let request = ServerRequest::ForceLeave(name.to_owned(), token.to_owned());
+        let response = to_api_response(self.call(&request, REQUEST_MAX).await);
+        if response.status == 200 { Ok(()) } else { Err(response) }
+    }
+
+    async fn call_json<T: DeserializeOwned>(
+        &self,
+        request: &ServerRequest,
+        within: Duration,
+    ) -> Result<T, ForwardError> {
+        let result = self.call(request, within).await?;
+        ServerResponse::Done(result.into()).into_json().map_err(ForwardError::Failed)
+    }
+
+    /// Tries the servers in turn, each for at most `within`. A client's write goes to the next server
+    /// only if the previous one cannot have executed it.
+    async fn call(
+        &self,
+        request: &ServerRequest,
+        within: Duration,
+    ) -> Result<Vec<u8>, ForwardError> {
+        let view = Arc::clone(&self.0.cluster.borrow());
+        let is_alive: Vec<bool> = view.servers.iter().map(|server| server.is_alive).collect();
+        let order = self.lock_rotation().order(&is_alive);
+        let may_repeat = request.is_read() || !matches!(request, ServerRequest::Http(_));
+        let mut failure = ForwardError::Unreachable("this agent has not found a server".to_owned());
+        for position in order {
+            let server = &view.servers[position];
+            let mut connection = match self.0.dialer.connect(server.address).await {
+                Ok(connection) => connection,
+                Err(error) => {
+                    failure = failure.or_unreachable(server, &error);
+                    continue;
+                }
+            };
+            let response = tokio::select! {
+                response = timeout(within, connection.call(request)) => {
+                    response.map_err(io::Error::from).flatten()
+                }
+                () = self.failure_of(server) => Err(io::Error::other("it has failed")),
+            };
+            if response.is_ok() {
+                self.0.dialer.release(server.address, connection);
+            }
+            match response {
+                Ok(ServerResponse::Done(result)) => {
+                    self.lock_rotation().prefer(position);
+                    return Ok(result.into());
+                }
+                Ok(ServerResponse::Unavailable(why)) => {
+                    failure = ForwardError::NoQuorum(format!("the server {}: {why}", server.name));
+                }
+                Ok(ServerResponse::Failed(why)) => return Err(ForwardError::Failed(why)),
+                Err(error) if may_repeat => failure = failure.or_unreachable(server, &error),
+                Err(error) => {
+                    self.lock_rotation().prefer(position + 1);
+                    let name = &server.name;
+                    return Err(ForwardError::Failed(format!(
+                        "the server {name} did not respond, and may have executed the request: {error}"
+                    )));
+                }
+            }
+        }
+        Err(failure)
+    }
+
+    /// Completes when gossip gives up on a server that it has counted as alive. A dead host closes no
+    /// connection, so a blocking query would otherwise wait for minutes.
+    async fn failure_of(&self, server: &KnownServer) {
+        let is_same = |other: &KnownServer| other.is_alive && other.address == server.address;
+        let mut cluster = self.0.cluster.clone();
+        if !server.is_alive {
+            drop(
+                timeout(DOUBTFUL_SERVER_MAX, cluster.wait_for(|it| it.servers.iter().any(is_same)))
+                    .await,
+            );
+        }
+        drop(cluster.wait_for(|view| !view.servers.iter().any(is_same)).await);
+    }
+
+    fn lock_rotation(&self) -> MutexGuard<'_, ServerRotation> {
+        self.0.rotation.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl ForwardError {
+    /// A server that has responded says more than one that has not.
+    fn or_unreachable(self, server: &KnownServer, error: &io::Error) -> ForwardError {
+        match self {
+            ForwardError::NoQuorum(_) | ForwardError::Failed(_) => self,
+            ForwardError::Unreachable(_) => {
+                ForwardError::Unreachable(format!("the server {}: {error}", server.name))
+            }
+        }
+    }
+}
+
+fn to_api_response(result: Result<Vec<u8>, ForwardError>) -> ApiResponse {
+    match result.map(|bytes| minicbor::decode::<ForwardedResponse>(&bytes)) {
+        Ok(Ok(response)) => response.into_answer(),
+        Ok(Err(error)) => {
+            ApiResponse::text(500, &format!("a server's response is malformed: {error}"))
+        }
+        Err(error) => ApiResponse::text(500, &error.to_string()),
+    }
+}
+
+/// Deleting a large tree of keys takes a while.
+const REQUEST_MAX: Duration = Duration::from_secs(60);
+/// The longest wait is ten minutes, plus up to a sixteenth of that as jitter.
+const BLOCKING_QUERY_MAX: Duration = Duration::from_secs(700);
+/// How long a server that gossip counts as failed may take.
+const DOUBTFUL_SERVER_MAX: Duration = Duration::from_secs(10);
+/// The delay before a failed background request is retried.
+const RETRY_DELAY: Duration = Duration::from_millis(500);

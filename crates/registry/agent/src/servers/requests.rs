@@ -1,0 +1,108 @@
+//! The requests that a server answers for other agents.
+
+use crate::peer_requests::ForwardedHttpRequest;
+use four_letter_words::MemberStatus;
+use minicbor::bytes::ByteVec;
+use minicbor::{Decode, Encode};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::time::Duration;
+use wire::quorum::Membership;
+
+/// The first message of a connection.
+#[derive(Clone, Debug, Encode, Decode)]
+pub(super) struct Hello {
+    #[n(0)]
+    pub(super) name: String,
+    #[n(1)]
+    pub(super) datacenter: String,
+}
+
+/// Results are JSON, unless a request says otherwise.
+#[derive(Clone, Debug, Encode, Decode)]
+pub(super) enum ServerRequest {
+    /// Handles a client's request. The result is a `ForwardedResponse`.
+    #[n(0)]
+    Http(#[n(0)] ForwardedHttpRequest),
+    /// Says that the agent runs, with its own `session_grace`. Returns the time until the next one.
+    #[n(1)]
+    Heartbeat(#[n(0)] Option<Duration>),
+    /// Responds once the ACLs have another revision, or after this time.
+    #[n(2)]
+    WaitForAcls(#[n(0)] Option<u64>, #[n(1)] Duration),
+    /// Returns the `AclUpdate` since this revision.
+    #[n(3)]
+    FetchAcls(#[n(0)] Option<u64>),
+    /// Returns the agent's sessions, each as its id and its record.
+    #[n(4)]
+    ListSessions,
+    /// Ends one of the agent's sessions.
+    #[n(5)]
+    EndSession(#[n(0)] String),
+    /// Ends all of them.
+    #[n(6)]
+    EndAllSessions,
+    /// Ends the sessions of a failed agent, and removes its vote. Has its name and a token.
+    #[n(7)]
+    ForceLeave(#[n(0)] String, #[n(1)] String),
+    /// Returns a [`ServerReport`].
+    #[n(8)]
+    Describe,
+    /// Adds the calling server as an observer.
+    #[n(9)]
+    Join,
+}
+
+#[derive(Clone, Debug, Encode, Decode)]
+pub(super) enum ServerResponse {
+    #[n(0)]
+    Done(#[n(0)] ByteVec),
+    /// The server has no quorum, and has changed nothing. The agent may ask another.
+    #[n(1)]
+    Unavailable(#[n(0)] String),
+    #[n(2)]
+    Failed(#[n(0)] String),
+}
+
+/// What a server says about itself.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct ServerReport {
+    pub(super) name: String,
+    /// Its `bootstrap_expect`.
+    pub(super) expected: Option<usize>,
+    /// The names of the live servers that it knows.
+    pub(super) live_servers: Vec<String>,
+    /// The server lines of its member, if it has one.
+    pub(super) lines: Option<String>,
+    /// The member's status, if it runs.
+    pub(super) status: Option<MemberStatus>,
+    /// Why it has no running member.
+    pub(super) waits_for: String,
+}
+
+impl ServerReport {
+    pub(super) fn membership(&self) -> Option<Membership> {
+        Membership::of_text(self.lines.as_ref()?.as_bytes(), false)
+    }
+
+    pub(super) fn is_leader(&self) -> bool {
+        let mode = self.status.as_ref().and_then(MemberStatus::mode);
+        mode == Some(four_letter_words::ServerMode::Leader)
+    }
+}
+
+impl ServerResponse {
+    pub(super) fn json(result: &impl Serialize) -> ServerResponse {
+        ServerResponse::Done(serde_json::to_vec(result).expect("all keys are texts").into())
+    }
+
+    /// The result, or the reason why there is none.
+    pub(super) fn into_json<T: DeserializeOwned>(self) -> Result<T, String> {
+        match self {
+            ServerResponse::Done(bytes) => serde_json::from_slice(&bytes)
+                .map_err(|error| format!("a server's response is malformed: {error}")),
+            ServerResponse::Unavailable(why) | ServerResponse::Failed(why) => Err(why),
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! The commands that move ACLs, keys and sessions from Consul.
+
+use super::client::{AgentApiFlags, BoxError, escape_controls, send_request};
+use agent::{AclImportReport, ConsulExport};
+use clap::Args;
+use serde_json::{Value, json};
+use std::fs::{self, File};
+use std::io::{BufWriter, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+/// The Consul to read.
+#[derive(Debug, Args)]
+pub(super) struct ConsulFlags {
+    /// Address of Consul's HTTP API
+    #[arg(long, value_name = "HOST:PORT | URL")]
+    consul: String,
+    /// File with a token for Consul
+    #[arg(long, value_name = "FILE")]
+    consul_token_file: Option<PathBuf>,
+    /// PEM file with the CAs of Consul's certificate
+    #[arg(long, value_name = "FILE")]
+    consul_tls_ca: Option<PathBuf>,
+    /// PEM file with a client certificate for Consul
+    #[arg(long, value_name = "FILE")]
+    consul_tls_cert: Option<PathBuf>,
+    /// PEM file with that certificate's private key
+    #[arg(long, value_name = "FILE", requires = "consul_tls_cert")]
+    consul_tls_key: Option<PathBuf>,
+}
+
+impl ConsulFlags {
+    fn build_client(&self) -> Result<web::Client, web::ClientError> {
+        let identity = [self.consul_tls_cert.clone(), self.consul_tls_key.clone()];
+        let token_file = self.consul_token_file.clone();
+        web::ClientFlags::from_files(self.consul_tls_ca.clone(), identity, token_file)
+            .build_client(&self.consul, None)
+    }
+}
+
+pub(super) fn import_acls(
+    from: &ConsulFlags,
+    to: &AgentApiFlags,
+    out: &mut impl Write,
+) -> Result<(), BoxError> {
+    let consul = from.build_client()?;
+    let agent = to.credentials.build_client(&to.http, None)?;
+    let report = agent::import_acls(
+        &|method, path, body| send_request(&consul, &from.consul, method, path, body),
+        &|method, path, body| send_request(&agent, &to.http, method, path, body),
+    )?;
+    if to.json {
+        writeln!(out, "{}", acl_report_json(&report))?;
+    } else {
+        print_acl_report(&report, out)?;
+    }
+    require_no_problems(&report)
+}
+
+pub(super) fn export_consul(
+    path: &Path,
+    from: &ConsulFlags,
+    out: &mut impl Write,
+) -> Result<(), BoxError> {
+    let consul = from.build_client()?;
+    // An earlier export may be the only copy. A path that cannot be written must fail while Consul
+    // still runs.
+    if path.metadata().is_ok_and(|file| file.len() > 0) {
+        return Err(format!("{}: the file exists", path.display()).into());
+    }
+    let file = File::options().write(true).create(true).truncate(true).mode(0o600).open(path);
+    let file = file.map_err(|error| format!("{}: {error}", path.display()))?;
+    let export = agent::export_consul(
+        &|method, path, body| send_request(&consul, &from.consul, method, path, body),
+        &|instruction| eprintln!("{instruction}"),
+    );
+    let export = export.map_err(|error| format!("nothing was exported: {error}"))?;
+    let mut writer = BufWriter::new(&file);
+    serde_json::to_writer(&mut writer, &export)?;
+    writer.flush()?;
+    file.sync_all()?;
+    let (keys, sessions) = (export.keys.len(), export.sessions.len());
+    writeln!(out, "exported: keys {keys}, sessions {sessions}")?;
+    Ok(writeln!(out, "Stop this server too, and do not start Consul again.")?)
+}
+
+pub(super) fn import_consul(
+    path: Option<&Path>,
+    to: &AgentApiFlags,
+    out: &mut impl Write,
+) -> Result<(), BoxError> {
+    let export = path.map(read_export).transpose()?.unwrap_or_default();
+    let (keys, sessions) = (export.keys.len(), export.sessions.len());
+    let agent = to.credentials.build_client(&to.http, None)?;
+    let send = |method, path: &str, body: &str| send_request(&agent, &to.http, method, path, body);
+    let acls = agent::import_consul(export, &send)?;
+    if to.json {
+        let acls = acls.as_ref().map(acl_report_json);
+        writeln!(out, "{}", json!({ "keys": keys, "sessions": sessions, "acls": acls }))?;
+    } else {
+        if let Some(report) = &acls {
+            print_acl_report(report, out)?;
+        }
+        writeln!(out, "imported: keys {keys}, sessions {sessions}")?;
+        writeln!(out, "The agents serve keys and locks now.")?;
+    }
+    acls.as_ref().map_or(Ok(()), require_no_problems)
+}
+
+fn read_export(path: &Path) -> Result<ConsulExport, String> {
+    let name = path.display();
+    let bytes = fs::read(path).map_err(|error| format!("{name}: {error}"))?;
+    // serde would quote the part that it cannot read, which may be a secret.
+    serde_json::from_slice(&bytes)
+        .map_err(|_| format!("{name} is not a complete file of `quorate agent export-consul`"))
+}
+
+fn acl_report_json(report: &AclImportReport) -> Value {
+    let AclImportReport { imported: [policies, roles, tokens], deleted, problems } = report;
+    let imported = json!({ "policies": policies, "roles": roles, "tokens": tokens });
+    json!({ "imported": imported, "deleted": deleted, "problems": problems })
+}
+
+fn print_acl_report(report: &AclImportReport, out: &mut impl Write) -> std::io::Result<()> {
+    let AclImportReport { imported: [policies, roles, tokens], deleted, problems } = report;
+    writeln!(out, "imported: policies {policies}, roles {roles}, tokens {tokens}")?;
+    writeln!(out, "deleted, because Consul no longer has them: {deleted}")?;
+    for problem in problems {
+        writeln!(out, "left out: {}", escape_controls(problem))?;
+    }
+    Ok(())
+}
+
+fn require_no_problems(report: &AclImportReport) -> Result<(), BoxError> {
+    match report.problems.len() {
+        0 => Ok(()),
+        count => Err(format!("{count} of Consul's records were left out").into()),
+    }
+}

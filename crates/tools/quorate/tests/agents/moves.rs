@@ -1,0 +1,94 @@
+//! Keys and locks during a move from Consul. A development agent stands in for Consul here; the
+//! scripts in `interop/registry` use the real one.
+
+use super::Agent;
+use super::access::status;
+use super::servers::new_server;
+use quorate_test::Server;
+use rustix::process::Signal;
+
+const SESSION: &str = "aaaaaaaa-0000-0000-0000-000000000001";
+
+fn start_consul() -> Agent {
+    let mut consul = Agent::new("consul", "");
+    consul.start_with(&["-dev"]);
+    consul
+}
+
+fn bridge_to(consul: &Agent, more: &str) -> String {
+    format!(
+        "quorate {{ consul_bridge {{ url = \"http://127.0.0.1:{}\"\n{more} }} }}\n",
+        consul.http
+    )
+}
+
+/// Imports a free key, and one that [`SESSION`] holds.
+fn import(agent: &Agent) -> (bool, String) {
+    let keys = format!(
+        r#"[{{"Key":"a","Flags":7,"Value":"b25l"}},{{"Key":"lock","Flags":0,"Session":"{SESSION}"}}]"#
+    );
+    let session = format!(r#"{{"ID":"{SESSION}","Node":"gone","NodeChecks":["serfHealth"]}}"#);
+    agent.write("export.json", &format!(r#"{{"Keys":{keys},"Sessions":[{session}],"Acls":null}}"#));
+    let address = format!("127.0.0.1:{}", agent.http);
+    agent.run(&["agent", "import-consul", "export.json", "--http", &address])
+}
+
+#[test]
+fn moved_hosts_use_consuls_locks_until_the_import() {
+    let mut consul = start_consul();
+    let holder = consul.create_session("", "");
+    consul.put(&format!("kv/lock?acquire={holder}"), "");
+    let mut server = new_server("s", 1, &bridge_to(&consul, ""));
+    server.start();
+    let moved = Agent::started("moved", &server.join());
+    moved.shows("kv/lock", &holder, true);
+    let rival = moved.create_session("", "");
+    assert_eq!(moved.put(&format!("kv/lock?acquire={rival}"), ""), "false");
+    let (is_done, text) = import(&moved);
+    assert!(!is_done && text.contains("Consul still answers"), "{text}");
+
+    consul.stop(Signal::KILL);
+    assert!(moved.get("kv/a").contains("import-consul"));
+    let (is_done, text) = import(&moved);
+    assert!(is_done, "{text}");
+    assert!(moved.get("kv/a").contains(r#""Flags":7"#));
+    let rival = moved.create_session("", "");
+    assert_eq!(moved.put(&format!("kv/lock?acquire={rival}"), ""), "false");
+    moved.put(&format!("session/renew/{SESSION}"), "");
+    moved.put("kv/a", "two");
+    assert!(import(&moved).1.contains("already been imported"));
+    assert!(moved.get("kv/a?raw").ends_with("two"));
+}
+
+#[test]
+fn a_server_in_consuls_data_directory_waits_for_the_import() {
+    let mut server = new_server("s", 1, "");
+    std::fs::create_dir_all(server.path("data/raft")).unwrap();
+    server.start();
+    server.shows("kv/a", "import-consul", true);
+    assert_eq!(status(&server.send("PUT /v1/session/create", "", "")), "500");
+    let address = format!("127.0.0.1:{}", server.http);
+    assert!(server.run(&["agent", "import-consul", "--empty", "--http", &address]).0);
+    server.stop(Signal::TERM);
+    server.start();
+    server.shows("kv/a", "HTTP/1.1 404", true);
+}
+
+#[test]
+fn a_bridge_without_a_decision_on_keys_allows_no_first_session() {
+    let (consul, ensemble) = (start_consul(), Server::start().unwrap());
+    let store = format!("quorate {{ ensemble = \"{}\" }}\n", ensemble.address());
+    let mut bridge = Agent::started("bridge", &format!("{store}{}", bridge_to(&consul, "")));
+    bridge.logs("have separate keys");
+    bridge.put("kv/a", "");
+    assert!(bridge.send("PUT /v1/session/create", "", "").contains("forward_keys"));
+    let mut restart_with = |setting: &str| {
+        bridge.stop(Signal::TERM);
+        bridge.write("conf/more.hcl", &format!("{store}{}", bridge_to(&consul, setting)));
+        bridge.start();
+        bridge.send("PUT /v1/session/create", "", "")
+    };
+    assert!(restart_with("forward_keys = true").contains("keys or sessions of their own"));
+    assert_eq!(status(&restart_with("forward_keys = false")), "200");
+    assert_eq!(status(&restart_with("")), "200", "a site of release 1.1 keeps its locks");
+}
