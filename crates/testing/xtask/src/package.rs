@@ -208,11 +208,12 @@ const EXECUTABLE_MODE: u32 = 0o755;
 const SCRIPTS: [&str; 5] =
     ["zkServer.sh", "zkCli.sh", "zkCleanup.sh", "zkTxnLogToolkit.sh", "zkSnapShotToolkit.sh"];
 /// Files of `packaging/`, and their paths in the package.
-const FILES: [(&str, &str); 8] = [
+const FILES: [(&str, &str); 9] = [
     ("zoo.cfg", "etc/quorate/zoo.cfg"),
     ("zookeeper-env.sh", "etc/quorate/zookeeper-env.sh"),
     ("default", "etc/default/quorate"),
     ("quorate.service", "usr/lib/systemd/system/quorate.service"),
+    ("quorate-agent.service", "usr/lib/systemd/system/quorate-agent.service"),
     ("quorate-backup.service", "usr/lib/systemd/system/quorate-backup.service"),
     ("quorate-backup.timer", "usr/lib/systemd/system/quorate-backup.timer"),
     ("sysusers.conf", "usr/lib/sysusers.d/quorate.conf"),
