@@ -5,7 +5,8 @@
 //! A run injects faults for a minute, and then all agents must converge. After that, a second agent
 //! starts under a name that is in use, and an operator prunes a failed agent. Last, two other
 //! datacenters with ACLs go through faults and changes of their configuration, and a
-//! fourth through changes of the tokens in its ensemble.
+//! fourth through changes of the tokens in its ensemble. One of its agents gets them from the others,
+//! as from servers. In a fifth, agents keep their sessions while their servers fail.
 //!
 //! | invariant | meaning |
 //! |---|---|
@@ -24,6 +25,8 @@
 //! | `access.off` | ACLs can be turned off again |
 //! | `token.read`, `token.status` | a response has no more than a stored token may read, by a state of the ACLs that the agent has learned; expiry and the down policy hold; an unknown token gets 403 only from an agent that reaches the ensemble |
 //! | `token.write`, `token.convergence` | valid changes are accepted, and reach every agent |
+//! | `forward.secret` | a server sends no token's secret to an agent |
+//! | `forward.early`, `forward.late` | an agent that forwards counts as connected while it runs, whichever servers fail, and not for long after it stops |
 //! | `catalog.none` | a response omits no service that the token may read, also on an agent that has lost its data |
 //! | `catalog.founding` | the agents of a new cluster come to answer queries |
 //!
@@ -33,6 +36,7 @@
 mod acl_run;
 mod blocking_queries;
 mod clients;
+mod forwarding_run;
 mod process;
 mod run;
 mod sessions;

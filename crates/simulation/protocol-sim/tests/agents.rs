@@ -26,7 +26,7 @@ fn agents_survive_faults() {
     let Coverage { restarts, guarded, external, ended, inherited, .. } = all;
     assert!(inherited > 1000, "{all}");
     assert!(all.without_catalog > 1000 && all.without_quorum > 500, "{all}");
-    assert!(all.woken > 10_000, "{all}");
+    assert!(all.woken > 10_000 && all.server_changes > 200, "{all}");
     assert!(restarts > 50 && guarded > 50 && external > 300 && ended > 100, "{all}");
 }
 

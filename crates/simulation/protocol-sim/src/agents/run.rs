@@ -4,6 +4,7 @@
 use super::acl_run::CrossDatacenterDenyRun;
 use super::blocking_queries;
 use super::clients::{RegistryWorkload, query_registry};
+use super::forwarding_run::ForwardingRun;
 use super::process::{AgentProcess, send_http_request};
 use super::sessions::SessionStoreModel;
 use super::token_run::StoredTokenRun;
@@ -45,11 +46,13 @@ pub struct Coverage {
     pub without_catalog: u64,
     /// How often a stored token worked on an agent that could not reach the ensemble.
     pub without_quorum: u64,
+    /// How often an agent that forwards has moved to another server.
+    pub server_changes: u64,
 }
 
 impl sim_kit::CoverageCounters for Coverage {
     fn add(&mut self, other: &Coverage) {
-        sim_kit::add_fields!(self, other: runs faults restarts guarded external woken sessions ended inherited without_catalog without_quorum);
+        sim_kit::add_fields!(self, other: runs faults restarts guarded external woken sessions ended inherited without_catalog without_quorum server_changes);
     }
 }
 
@@ -61,7 +64,8 @@ impl fmt::Display for Coverage {
         write!(f, "woken queries {}, ", self.woken)?;
         write!(f, "inherited defaults {inherited}, ")?;
         write!(f, "queries without a catalog {}, ", self.without_catalog)?;
-        write!(f, "reads without a quorum {}", self.without_quorum)
+        write!(f, "reads without a quorum {}, ", self.without_quorum)?;
+        write!(f, "changes of the server {}", self.server_changes)
     }
 }
 
@@ -112,6 +116,8 @@ pub fn simulate(mut input: sim_kit::RunContext) -> SeedReport {
         trace = traced.cluster.trace;
         violation
     });
+    let mut forwarding = ForwardingRun::new(seed);
+    let violation = violation.or_else(|| forwarding.run().err());
     let CrossDatacenterDenyRun { east, inherited_deny_count, .. } = datacenters;
     let (guarded, external) = (workload.guard_active_count, workload.external_service_count());
     let (sessions, ended) = (model.created, model.ended);
@@ -125,6 +131,7 @@ pub fn simulate(mut input: sim_kit::RunContext) -> SeedReport {
         inherited: inherited_deny_count,
         without_catalog: tokens.catalog_refusals,
         without_quorum: tokens.offline_reads,
+        server_changes: forwarding.failovers,
         ..coverage
     };
     input.into_report(

@@ -1,7 +1,8 @@
 //! A datacenter whose tokens change and are revoked while agents are cut off, crash and lose their
 //! data, and while the ensemble is restored from backups.
 //!
-//! Agents read the ensemble one znode at a time, so writes fall between their reads.
+//! Agents read the ensemble one znode at a time, so writes fall between their reads. The last agent
+//! has no connection to the ensemble, and asks the others as it would ask servers.
 
 use super::process::{AgentFiles, AgentProcess, send_parsed_request, with_agent};
 use super::token_model::{EnsembleAcls, RECORD_COUNT, SERVICES, parse_rules, token_secret};
@@ -187,7 +188,11 @@ impl StoredTokenRun {
                     agent.tick(now, status, true, out)
                 });
             }
-            (0..self.rng.below(4)).for_each(|_| self.read_one_znode(at));
+            if at == FORWARDING_HOST {
+                self.ask_a_server()?;
+            } else {
+                (0..self.rng.below(4)).for_each(|_| self.read_one_znode(at));
+            }
             self.check_response(at)?;
         }
         Ok(())
@@ -213,6 +218,9 @@ impl StoredTokenRun {
             if let Some((data, index)) = ensemble.znodes.get(&name) {
                 assert!(pass.fetch.add_record(&name, data, (*index, *index)), "{name}");
             }
+            if self.rng.one_in(2) {
+                pass.fetch.observe_head(&ensemble.head);
+            }
             return;
         }
         match pass.fetch.next_step(&ensemble.head) {
@@ -224,6 +232,30 @@ impl StoredTokenRun {
                 self.finish_pass(at, started, Some(update));
             }
         }
+    }
+
+    /// The server is any agent that reaches the ensemble, so its copy may be of another revision.
+    fn ask_a_server(&mut self) -> InvariantResult {
+        let (now, server) = (self.cluster.now, self.rng.below(FORWARDING_HOST as u64) as usize);
+        if now < self.readers[FORWARDING_HOST].cut_off_until {
+            self.finish_pass(FORWARDING_HOST, now, None);
+            return Ok(());
+        }
+        let is_serving =
+            self.cluster.hosts[server].swim.is_some() && self.readers[server].is_reachable;
+        if !is_serving || !self.rng.one_in(3) {
+            return Ok(());
+        }
+        let revision =
+            self.store_of(FORWARDING_HOST).stored.as_ref().and_then(StoredAcls::revision);
+        let update = self.store_of(server).update_for_agent(revision);
+        let message = serde_json::to_string(&update).expect("all keys are texts");
+        if (0..RECORD_COUNT).any(|token| message.contains(&token_secret(token))) {
+            return Err(Violation::new("forward.secret", message));
+        }
+        let update = serde_json::from_str(&message).expect("a server has written it");
+        self.finish_pass(FORWARDING_HOST, now, update);
+        Ok(())
     }
 
     fn finish_pass(&mut self, at: usize, started: Time, update: Option<AclUpdate>) {
@@ -327,7 +359,8 @@ impl StoredTokenRun {
     }
 }
 
-const HOST_COUNT: usize = 4;
+const HOST_COUNT: usize = 5;
+const FORWARDING_HOST: usize = HOST_COUNT - 1;
 const DATACENTER: &str = "dc1";
 /// The management token in every agent's files.
 const ROOT: &str = "root";
