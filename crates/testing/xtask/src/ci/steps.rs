@@ -249,6 +249,7 @@ fn release_steps() -> impl Iterator<Item = Step> {
         step("consul", "interop/registry/beside-consul \"$QUORATE_BIN\""),
         step("consul-operations", "interop/registry/operations-beside-consul \"$QUORATE_BIN\""),
         step("consul-move", "interop/registry/move-from-consul \"$QUORATE_BIN\""),
+        step("consul-servers", "interop/registry/replace-servers \"$QUORATE_BIN\""),
         step("patroni", "interop/registry/patroni \"$QUORATE_BIN\""),
         step("sites", "interop/registry/sites \"$QUORATE_BIN\""),
         step(
