@@ -39,7 +39,7 @@ pub(crate) struct Arguments {
     #[arg(value_name = "ZOO_CFG", group = "target")]
     config: Option<PathBuf>,
     /// The token that the first member's restore has printed
-    #[arg(long, conflicts_with_all = ["data_dir", "server", "epoch"])]
+    #[arg(long, conflicts_with_all = ["data_dir", "server"])]
     token: Option<RestoreToken>,
     /// The server's id, if its myid file is lost; the command writes that file
     #[arg(long, value_name = "N", conflicts_with_all = ["data_dir", "server"])]
@@ -96,6 +96,9 @@ fn restore_member(arguments: &Arguments, file: &Path) -> Result<(), Failure> {
     let rule = RestoreEpochRule::new(backup.zxid(), target.dirs().latest_epoch(&StdDisk));
     let token = if let Some(token) = arguments.token {
         check_token(&token, backup_hash, ensemble_hash)?;
+        if arguments.epoch.is_some_and(|epoch| epoch != token.origin.epoch) {
+            return Err(refusal("the first member was restored with another --epoch"));
+        }
         if target.dirs().has_restored(&StdDisk, &token.origin)? {
             println!("This member was already restored with this token, and keeps its data.");
             return Ok(());

@@ -54,7 +54,8 @@ pub(super) fn restore_first(ensemble: &Ensemble, file: &str, flags: &[&str]) -> 
 pub(super) fn restore_all(ensemble: &mut Ensemble, file: &str, flags: &[&str]) -> Result<()> {
     let token = restore_first(ensemble, file, flags)?;
     for n in [1, 2] {
-        expect(&["restore", file, &zoo_cfg(ensemble, n)?, "--token", &token], 0, "Restored")?;
+        let config = zoo_cfg(ensemble, n)?;
+        expect(&[&["restore", file, &config, "--token", &token], flags].concat(), 0, "Restored")?;
     }
     ensemble.start_all()
 }
