@@ -153,6 +153,8 @@ const VARIES: &[&str] = &[
     "initial_configuration",
     "buffer",
     "sid",
+    // ZooKeeper counts connections without TLS only with Netty, and the reference runs with NIO.
+    "non_mtls",
 ];
 
 /// Commands whose keys depend on the process: its platform and its settings.
