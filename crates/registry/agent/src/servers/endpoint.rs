@@ -150,11 +150,11 @@ impl ServerEndpoint {
 impl ServerRequest {
     /// Whether the request changes nothing, and so can be abandoned and repeated.
     pub(super) fn is_read(&self) -> bool {
-        match self {
-            ServerRequest::Http(request) => request.method == "GET",
-            // Other callers share the pass of a fetch.
-            _ => matches!(self, ServerRequest::WaitForAcls(..)),
+        if let ServerRequest::Http(request) = self {
+            return request.method == "GET";
         }
+        // Other callers share the pass of a fetch.
+        matches!(self, ServerRequest::WaitForAcls(..))
     }
 
     /// An HTTP request decides that itself.

@@ -75,7 +75,7 @@ impl ForwardingRun {
     pub(super) fn run(&mut self) -> Result<(), Violation> {
         let mut next_fault = self.now + GRACE;
         while self.now < Time::ZERO + RUN_LENGTH {
-            self.now = self.now + TICK;
+            self.now += TICK;
             // An agent needs a server that stays healthy for one round of its attempts.
             if next_fault <= self.now {
                 self.inject_random_fault();
