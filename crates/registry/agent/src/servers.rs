@@ -10,6 +10,7 @@
 //! | `forwarder` | the side of an agent that is no server |
 //! | `endpoint` | the side of the server |
 //! | `member`, `founding`, `files` | starts the member, and founds or joins the ensemble |
+//! | `known_agents` | finds the other agents after a change of address |
 //! | `voters` | changes the members through the log, and reports them |
 //!
 //! # Invariants
@@ -23,6 +24,7 @@ mod endpoint;
 mod files;
 mod forwarder;
 mod founding;
+mod known_agents;
 mod member;
 mod requests;
 mod status_reader;

@@ -3,6 +3,7 @@
 //! ```text
 //! zoo.cfg              written at each start; it keeps only its server lines
 //! hosts                each server's Raft address and gossip address, as last seen in gossip
+//! agents               the gossip addresses of some other agents
 //! data/                the member's dataDir
 //! local.pem            the certificate with which the agent connects to its member
 //! gossip.pem, .crt     certificates derived from the gossip keys, for Raft without a CA
@@ -190,6 +191,16 @@ impl MemberFiles {
             writeln!(text, "{label} {raft} {gossip}").expect("memory never fails");
         }
         self.replace("hosts", &text)
+    }
+
+    pub(super) fn read_known_agents(&self) -> io::Result<Vec<SocketAddr>> {
+        let text = read_if_exists(&self.directory.join("agents"))?.unwrap_or_default();
+        Ok(text.lines().filter_map(|line| line.parse().ok()).collect())
+    }
+
+    pub(super) fn write_known_agents(&self, addresses: &[SocketAddr]) -> io::Result<()> {
+        let lines: Vec<String> = addresses.iter().map(SocketAddr::to_string).collect();
+        self.replace("agents", &lines.join("\n"))
     }
 
     /// The member's data has the tokens' secrets, so only the agent's user may enter.

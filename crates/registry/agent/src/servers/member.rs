@@ -3,6 +3,7 @@
 use super::connection::ServerDialer;
 use super::files::{MemberFiles, ServerAddresses, find_server, host_label};
 use super::founding::{FirstStep, first_step};
+use super::known_agents::remember_agents;
 use super::requests::{ServerReport, ServerRequest};
 use crate::agent::ControlRequest;
 use crate::cluster_view::{ClusterView, ClusterWatch, StoreRole};
@@ -122,6 +123,7 @@ impl EmbeddedMember {
         if member.lock_state().stored.is_some() {
             member.set_tag(STORE_TAG, Some(StoreRole::Member.tag_value()));
         }
+        tokio::spawn(remember_agents(member.0.host.clone(), member.0.files.clone()));
         let supervised = member.clone();
         tokio::spawn(async move {
             if let Err(failure) = supervised.supervise().await {

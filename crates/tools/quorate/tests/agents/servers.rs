@@ -160,10 +160,10 @@ fn sessions_outlast_their_server_and_end_with_their_agent_or_check() {
     let checked = client.create_session("", r#"{"NodeChecks":["up"]}"#);
     assert_eq!(client.put(&format!("kv/lock?acquire={of_client}"), ""), "true");
     assert!(client.get(&format!("session/info/{of_client}")).contains(r#""Node":"c""#));
-    for at in 0..3 {
-        is_healthy(&servers[at]);
-        servers[at].stop(if at == 0 { Signal::TERM } else { Signal::KILL });
-        servers[at].start();
+    for (server, signal) in servers.iter_mut().zip([Signal::TERM, Signal::KILL, Signal::KILL]) {
+        is_healthy(server);
+        server.stop(signal);
+        server.start();
     }
     client.stop(Signal::KILL);
     client.start();
@@ -181,6 +181,23 @@ fn sessions_outlast_their_server_and_end_with_their_agent_or_check() {
     assert!(refusal.contains("is in critical state"), "{refusal}");
     client.stop(Signal::TERM);
     assert!(!servers[1].get("kv/lock").contains(&of_client));
+}
+
+#[test]
+fn a_server_at_a_new_address_finds_its_clients() {
+    let mut server = new_server("s", 1, KEY);
+    server.start();
+    let client = Agent::started("c", &format!("{KEY}{}", server.join()));
+    has_voters(&client, &["s"]);
+    client.put("kv/a", "kept");
+    eventually("the server has saved the client's address", || {
+        let saved = server.read("data/quorate/server/agents");
+        (saved != format!("127.0.0.1:{}", client.gossip)).then_some(saved)
+    });
+    server.stop(Signal::KILL);
+    server.write("conf/moved.hcl", &format!("ports {{ serf_lan = {} }}", free_port()));
+    server.start();
+    client.shows("kv/a?raw", "kept", true);
 }
 
 #[test]
