@@ -5,9 +5,10 @@
 //! can no longer commit, and the `import` then opens the ensemble.
 
 mod export;
+mod external;
 mod import;
 mod proxy;
 
 pub use export::{ConsulExport, export_consul};
-pub use import::import_consul;
+pub use import::{ConsulImportReport, import_consul};
 pub(crate) use proxy::{ConsulKeyProxy, forward_to_consul};

@@ -1,7 +1,7 @@
 //! Reads the final state of a Consul datacenter.
 //!
-//! A lock that Consul grants after the read would have two holders. So the read begins only when
-//! Consul can no longer commit, and comes from the last leader, which has every acknowledged write.
+//! A lock that Consul grants after the read would have two holders. So Consul must commit no
+//! change after it. The read comes from the last leader, which has every acknowledged write.
 
 use crate::acl_import::{ConsulAcls, SendRequest, get_json};
 use consul::acl::MANAGEMENT_POLICY_ID;
@@ -15,7 +15,7 @@ use std::thread::sleep;
 use std::time::Duration;
 use web::http::Method;
 
-/// The keys, sessions and ACLs of a stopped Consul. It has the tokens' secrets.
+/// The keys, sessions, ACLs and external nodes of a stopped Consul. It has the tokens' secrets.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", deny_unknown_fields)]
 pub struct ConsulExport {
@@ -25,6 +25,9 @@ pub struct ConsulExport {
     pub sessions: Vec<ConsulSession>,
     /// `None` if Consul has no ACLs.
     pub(super) acls: Option<ConsulAcls>,
+    /// The registrations of the external nodes.
+    #[serde(default)]
+    pub(super) external: Vec<Value>,
 }
 
 impl std::fmt::Debug for ConsulExport {
@@ -45,51 +48,70 @@ pub fn export_consul(consul: SendRequest<'_>, say: &dyn Fn(&str)) -> Result<Cons
         return Err(format!("this agent is not Consul's leader: use the server at {leader:?}"));
     }
     // A first read finds the problems while Consul still runs.
-    let mut export = ConsulExport::default();
-    export.read_keys(consul)?;
-    let acl_lists = if has_acls { ConsulAcls::read_lists(consul)? } else { Vec::new() };
-    if has_acls {
-        export.acls = Some(ConsulAcls::read(consul)?);
-    }
-    let stale = |method, path: &str, body: &str| {
-        let separator = if path.contains('?') { '&' } else { '?' };
-        consul(method, &format!("{path}{separator}stale"), body)
-    };
-    let mut read_final_state = || {
-        export.read_keys(&stale)?;
-        if has_acls && ConsulAcls::read_lists(&stale)? != acl_lists {
-            export.acls = Some(ConsulAcls::read(&stale)?);
-        }
-        Ok(())
-    };
+    let mut reader =
+        StateReader { has_acls, acl_lists: Vec::new(), export: ConsulExport::default() };
+    reader.read(consul)?;
+    reader.export.external = super::external::read_registrations(consul)?;
     let peers: Vec<String> = read(consul, "/v1/status/peers")?;
     if peers.len() > 1 {
         wait_for_lost_quorum(consul, &leader, &peers, say)?;
-        read_final_state()?;
+        reader.read(&|method, path, body| {
+            let separator = if path.contains('?') { '&' } else { '?' };
+            consul(method, &format!("{path}{separator}stale"), body)
+        })?;
     } else {
         say("Consul has one server, which leaves now.");
-        read_while_leaving(consul, &mut read_final_state)?;
+        read_while_leaving(consul, &mut reader)?;
     }
-    Ok(export)
+    Ok(reader.export)
 }
 
-impl ConsulExport {
-    fn read_keys(&mut self, consul: SendRequest<'_>) -> Result<(), String> {
-        self.keys = match consul(Method::GET, "/v1/kv/?recurse", "")? {
-            (200, body) => {
-                serde_json::from_str(&body).map_err(|error| format!("the keys: {error}"))?
-            }
-            (404, _) => Vec::new(),
-            (_, why) => return Err(why),
-        };
-        for key in &self.keys {
+/// Keeps an export up to date.
+struct StateReader {
+    has_acls: bool,
+    /// The lists from which the export's ACLs were read. Reading all records takes much longer.
+    acl_lists: Vec<Value>,
+    export: ConsulExport,
+}
+
+impl StateReader {
+    fn read(&mut self, consul: SendRequest<'_>) -> Result<(), String> {
+        self.export.keys = parse_keys(consul(Method::GET, "/v1/kv/?recurse", "")?)?;
+        for key in &self.export.keys {
             if let Err(refusal) = key.to_operation() {
                 let why = String::from_utf8_lossy(&refusal.body);
                 return Err(format!("agents cannot store the key {:?}: {why}", key.key));
             }
         }
-        self.sessions = read(consul, "/v1/session/list")?;
+        self.export.sessions = read(consul, "/v1/session/list")?;
+        if self.has_acls {
+            let lists = ConsulAcls::read_lists(consul)?;
+            if lists != self.acl_lists {
+                self.export.acls = Some(ConsulAcls::read(consul)?);
+                self.acl_lists = lists;
+            }
+        }
         Ok(())
+    }
+
+    /// Reads the state, and waits for a change of a key. Returns whether none came before Consul
+    /// closed the connection or ended the wait.
+    fn read_and_watch(&mut self, consul: SendRequest<'_>) -> Result<bool, String> {
+        let agent = get_json(consul, "/v1/agent/self")?;
+        let index = agent["Stats"]["raft"]["applied_index"].as_str().ok_or("no Raft index")?;
+        self.read(consul)?;
+        match consul(Method::GET, &format!("/v1/kv/?recurse&wait=15s&index={index}"), "") {
+            Ok(response) => Ok(parse_keys(response)? == self.export.keys),
+            Err(_) => Ok(true),
+        }
+    }
+}
+
+fn parse_keys(response: (u16, String)) -> Result<Vec<ConsulKey>, String> {
+    match response {
+        (200, body) => serde_json::from_str(&body).map_err(|error| format!("the keys: {error}")),
+        (404, _) => Ok(Vec::new()),
+        (_, why) => Err(why),
     }
 }
 
@@ -144,22 +166,24 @@ fn refuses_connections(address: &str) -> bool {
     attempt.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
 }
 
-/// A server that leaves refuses everything but stale reads for `leave_drain_time`, and then exits.
-fn read_while_leaving(
-    consul: SendRequest<'_>,
-    read_final_state: &mut dyn FnMut() -> Result<(), String>,
-) -> Result<(), String> {
+/// A single server that leaves refuses all new requests for `leave_drain_time`, even stale reads,
+/// and then exits. A blocking query from before that time shows whether the last read was final.
+fn read_while_leaving(consul: SendRequest<'_>, reader: &mut StateReader) -> Result<(), String> {
     std::thread::scope(|scope| {
         let leave = scope.spawn(|| consul(Method::PUT, "/v1/agent/leave", ""));
-        while !leave.is_finished() {
-            if let Ok((500, _)) = consul(Method::GET, "/v1/kv/quorate?consistent", "") {
-                return read_final_state().map_err(|error| format!("{error}: {TOO_SLOW}"));
-            }
-            sleep(POLL_INTERVAL);
+        let is_serving = || matches!(consul(Method::GET, "/v1/kv/quorate", ""), Ok((200 | 404, _)));
+        let mut is_final = false;
+        while !leave.is_finished() && is_serving() {
+            is_final = reader.read_and_watch(consul) == Ok(true);
         }
-        match leave.join().expect("the request does not panic") {
-            Ok((400.., why)) => Err(format!("Consul does not leave: {why}")),
-            Ok(_) | Err(_) => Err(TOO_SLOW.to_owned()),
+        match leave.join().expect("the request does not panic")? {
+            (200, _) if is_final => Ok(()),
+            (200, _) => {
+                Err("a key changed just before Consul exited. Consul keeps its data: start \
+                it, and run the command again"
+                    .to_owned())
+            }
+            (_, why) => Err(format!("Consul does not leave: {why}")),
         }
     })
 }
@@ -169,5 +193,3 @@ fn read<T: DeserializeOwned>(consul: SendRequest<'_>, path: &str) -> Result<T, S
 }
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-const TOO_SLOW: &str = "Consul has exited before it was read. It keeps its data: start it with a \
-    longer performance.leave_drain_time, and run the command again";

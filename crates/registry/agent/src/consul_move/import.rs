@@ -1,22 +1,33 @@
 //! Gives the agents an export of Consul, and has them serve keys from then on.
 
 use super::export::ConsulExport;
+use super::external::write_registrations;
 use crate::acl_import::{AclImportReport, SendRequest};
 use consul::{ConsulKey, IMPORT_PATH, ImportBatch};
 use web::http::Method;
 
-/// Imports the ACLs, the keys and the sessions. An interrupted import can be run again. Returns the
-/// report on the ACLs, if Consul had any.
+/// What an import has done besides writing the keys and sessions.
+#[derive(Debug)]
+pub struct ConsulImportReport {
+    /// `None` if Consul had no ACLs.
+    pub acls: Option<AclImportReport>,
+    /// Why records of external nodes were left out.
+    pub external_problems: Vec<String>,
+}
+
+/// Imports the ACLs, the external nodes, the keys and the sessions. An interrupted import can be
+/// run again.
 ///
 /// # Errors
 /// If the agent refuses, as it does once an import is complete.
 pub fn import_consul(
     export: ConsulExport,
     agent: SendRequest<'_>,
-) -> Result<Option<AclImportReport>, String> {
+) -> Result<ConsulImportReport, String> {
     // The ACLs of a second import would bring back the tokens that have been revoked since.
     send_batch(agent, &ImportBatch::default())?;
     let acls = export.acls.map(|acls| acls.write(agent)).transpose()?;
+    let external_problems = write_registrations(agent, &export.external)?;
     // A session's TTL runs from its import, so the locks come last.
     let (free, locked) = export.keys.into_iter().partition(|key| key.session.is_none());
     send_keys(agent, free)?;
@@ -25,7 +36,7 @@ pub fn import_consul(
     }
     send_keys(agent, locked)?;
     send_batch(agent, &ImportBatch { is_last: true, ..ImportBatch::default() })?;
-    Ok(acls)
+    Ok(ConsulImportReport { acls, external_problems })
 }
 
 fn send_keys(agent: SendRequest<'_>, keys: Vec<ConsulKey>) -> Result<(), String> {

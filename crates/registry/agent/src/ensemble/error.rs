@@ -2,6 +2,7 @@
 
 use consul::ApiResponse;
 use quorate_client::Error;
+use wire::ErrorCode;
 
 #[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum EnsembleError {
@@ -46,6 +47,10 @@ impl EnsembleError {
                 403,
                 &format!("Permission denied: the ensemble {servers}: {error}"),
             ),
+            EnsembleError::Client(error) if is_full(error) => ApiResponse::text(
+                500,
+                &format!("the ensemble {servers} is full: delete keys, or give it more memory"),
+            ),
             EnsembleError::Client(error) if error.outcome_unknown() => {
                 ApiResponse::text(500, &format!("the ensemble {servers}: {error}"))
             }
@@ -65,6 +70,14 @@ impl EnsembleError {
             | EnsembleError::Unreadable(_) => ApiResponse::text(500, &self.to_string()),
         }
     }
+}
+
+/// Whether the ensemble has refused a write because of its memory limit or a quota.
+fn is_full(error: &Error) -> bool {
+    if let Error::Transaction { error, .. } = error {
+        return is_full(error);
+    }
+    *error == Error::Refused(ErrorCode::QuotaExceeded)
 }
 
 pub(super) const NOT_ADMITTED: &str = "the ACLs of the znodes do not admit this agent: give it the \

@@ -13,6 +13,7 @@ use quorate_client::{Client, Error, Stat, Transaction, if_there};
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::PoisonError;
+use std::time::Duration;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum KeysHome {
@@ -163,9 +164,14 @@ impl EnsembleClient {
             present.iter().flatten().filter_map(|it| ZnodeLayout::agent_of_presence(it)).collect();
         for session in sessions {
             let mut record = session.to_record(datacenter).map_err(EnsembleError::Denied)?;
+            // Without its agent, the session would end at once, and free locks on which its client
+            // still relies. Only a server can stand in for that agent.
             if !present.contains(&record.agent) {
-                // The session would end at once, and free locks on which its client still relies.
-                record.node_checks.clear();
+                if self.is_external() {
+                    record.node_checks.clear();
+                } else {
+                    self.record_heartbeat(&record.agent, Some(LATE_AGENT_GRACE)).await?;
+                }
             }
             let multi = self.add_session_znodes(Transaction::new(), &session.id, &record);
             match client.multi(multi).await {
@@ -189,3 +195,6 @@ impl EnsembleClient {
         Err(EnsembleError::Denied(ApiResponse::text(500, &text)))
     }
 }
+
+/// How long an imported session waits for an agent that has not replaced Consul's yet.
+const LATE_AGENT_GRACE: Duration = Duration::from_secs(300);

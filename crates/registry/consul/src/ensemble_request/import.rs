@@ -24,7 +24,7 @@ pub struct ImportBatch {
 }
 
 /// A key as Consul lists it.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct ConsulKey {
     /// The key's name.

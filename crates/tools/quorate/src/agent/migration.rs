@@ -1,7 +1,7 @@
 //! The commands that move ACLs, keys and sessions from Consul.
 
 use super::client::{AgentApiFlags, BoxError, escape_controls, send_request};
-use agent::{AclImportReport, ConsulExport};
+use agent::{AclImportReport, ConsulExport, ConsulImportReport};
 use clap::Args;
 use serde_json::{Value, json};
 use std::fs::{self, File};
@@ -54,7 +54,7 @@ pub(super) fn import_acls(
     } else {
         print_acl_report(&report, out)?;
     }
-    require_no_problems(&report)
+    require_no_problems(report.problems.len())
 }
 
 pub(super) fn export_consul(
@@ -93,7 +93,7 @@ pub(super) fn import_consul(
     let (keys, sessions) = (export.keys.len(), export.sessions.len());
     let agent = to.credentials.build_client(&to.http, None)?;
     let send = |method, path: &str, body: &str| send_request(&agent, &to.http, method, path, body);
-    let acls = agent::import_consul(export, &send)?;
+    let ConsulImportReport { acls, external_problems } = agent::import_consul(export, &send)?;
     if to.json {
         let acls = acls.as_ref().map(acl_report_json);
         writeln!(out, "{}", json!({ "keys": keys, "sessions": sessions, "acls": acls }))?;
@@ -104,7 +104,11 @@ pub(super) fn import_consul(
         writeln!(out, "imported: keys {keys}, sessions {sessions}")?;
         writeln!(out, "The agents serve keys and locks now.")?;
     }
-    acls.as_ref().map_or(Ok(()), require_no_problems)
+    for problem in &external_problems {
+        eprintln!("left out: {}", escape_controls(problem));
+    }
+    let acl_problems = acls.map_or(0, |report| report.problems.len());
+    require_no_problems(acl_problems + external_problems.len())
 }
 
 fn read_export(path: &Path) -> Result<ConsulExport, String> {
@@ -131,8 +135,8 @@ fn print_acl_report(report: &AclImportReport, out: &mut impl Write) -> std::io::
     Ok(())
 }
 
-fn require_no_problems(report: &AclImportReport) -> Result<(), BoxError> {
-    match report.problems.len() {
+fn require_no_problems(count: usize) -> Result<(), BoxError> {
+    match count {
         0 => Ok(()),
         count => Err(format!("{count} of Consul's records were left out").into()),
     }

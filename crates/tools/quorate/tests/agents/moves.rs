@@ -54,7 +54,8 @@ fn moved_hosts_use_consuls_locks_until_the_import() {
     assert!(moved.get("kv/a").contains(r#""Flags":7"#));
     let rival = moved.create_session("", "");
     assert_eq!(moved.put(&format!("kv/lock?acquire={rival}"), ""), "false");
-    moved.put(&format!("session/renew/{SESSION}"), "");
+    let renewed = moved.put(&format!("session/renew/{SESSION}"), "");
+    assert!(renewed.contains("serfHealth"), "it waits for its agent: {renewed}");
     moved.put("kv/a", "two");
     assert!(import(&moved).1.contains("already been imported"));
     assert!(moved.get("kv/a?raw").ends_with("two"));
