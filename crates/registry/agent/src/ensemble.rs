@@ -18,7 +18,7 @@ mod sessions;
 mod skip_acl;
 
 pub(crate) use error::EnsembleError;
-pub(crate) use keys_home::KeysHome;
+pub(crate) use keys_home::{AbsentNodes, KeysHome};
 pub use skip_acl::check_ensemble_acls;
 
 use crate::acl_passes::AclPasses;

@@ -60,6 +60,9 @@ pub fn export_consul(consul: SendRequest<'_>, say: &dyn Fn(&str)) -> Result<Cons
             consul(method, &format!("{path}{separator}stale"), body)
         })?;
     } else {
+        if !reader.read_and_watch(consul, "3s")? {
+            return Err(format!("keys keep changing, and Consul has one server: {QUIET_EXPORT}"));
+        }
         say("Consul has one server, which leaves now.");
         read_while_leaving(consul, &mut reader)?;
     }
@@ -96,11 +99,11 @@ impl StateReader {
 
     /// Reads the state, and waits for a change of a key. Returns whether none came before Consul
     /// closed the connection or ended the wait.
-    fn read_and_watch(&mut self, consul: SendRequest<'_>) -> Result<bool, String> {
+    fn read_and_watch(&mut self, consul: SendRequest<'_>, wait: &str) -> Result<bool, String> {
         let agent = get_json(consul, "/v1/agent/self")?;
         let index = agent["Stats"]["raft"]["applied_index"].as_str().ok_or("no Raft index")?;
         self.read(consul)?;
-        match consul(Method::GET, &format!("/v1/kv/?recurse&wait=15s&index={index}"), "") {
+        match consul(Method::GET, &format!("/v1/kv/?recurse&wait={wait}&index={index}"), "") {
             Ok(response) => Ok(parse_keys(response)? == self.export.keys),
             Err(_) => Ok(true),
         }
@@ -174,15 +177,14 @@ fn read_while_leaving(consul: SendRequest<'_>, reader: &mut StateReader) -> Resu
         let is_serving = || matches!(consul(Method::GET, "/v1/kv/quorate", ""), Ok((200 | 404, _)));
         let mut is_final = false;
         while !leave.is_finished() && is_serving() {
-            is_final = reader.read_and_watch(consul) == Ok(true);
+            is_final = reader.read_and_watch(consul, "15s") == Ok(true);
         }
         match leave.join().expect("the request does not panic")? {
             (200, _) if is_final => Ok(()),
-            (200, _) => {
-                Err("a key changed just before Consul exited. Consul keeps its data: start \
-                it, and run the command again"
-                    .to_owned())
-            }
+            (200, _) => Err(format!(
+                "a key changed just before Consul exited. It keeps its data: start it, \
+                 {QUIET_EXPORT}"
+            )),
             (_, why) => Err(format!("Consul does not leave: {why}")),
         }
     })
@@ -193,3 +195,5 @@ fn read<T: DeserializeOwned>(consul: SendRequest<'_>, path: &str) -> Result<T, S
 }
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const QUIET_EXPORT: &str = "stop the programs that write keys or join a second server, and run the \
+    command again";

@@ -23,6 +23,15 @@ pub(crate) enum KeysHome {
     Imported,
 }
 
+/// What becomes of the nodes of imported sessions that run no agent yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum AbsentNodes {
+    /// In a move of all hosts at once, some start their agents after the import.
+    MoveLater,
+    /// Beside a bridge they are Consul's servers, which have created sessions for the moved hosts.
+    NeverMove,
+}
+
 impl KeysHome {
     fn to_data(self) -> &'static str {
         match self {
@@ -140,10 +149,11 @@ impl EnsembleClient {
         &self,
         batch: &ImportBatch,
         datacenter: &str,
+        absent_nodes: AbsentNodes,
     ) -> Result<(), EnsembleError> {
         let client = self.connected_client().await?;
         if !batch.sessions.is_empty() {
-            self.import_sessions(&client, &batch.sessions, datacenter).await?;
+            self.import_sessions(&client, &batch.sessions, datacenter, absent_nodes).await?;
         }
         self.import_keys(&batch.keys).await?;
         if batch.is_last {
@@ -158,6 +168,7 @@ impl EnsembleClient {
         client: &Client,
         sessions: &[ConsulSession],
         datacenter: &str,
+        absent_nodes: AbsentNodes,
     ) -> Result<(), EnsembleError> {
         let present = if_there(client.children(&self.0.layout.presence_root()).await)?;
         let present: BTreeSet<String> =
@@ -167,7 +178,7 @@ impl EnsembleClient {
             // Without its agent, the session would end at once, and free locks on which its client
             // still relies. Only a server can stand in for that agent.
             if !present.contains(&record.agent) {
-                if self.is_external() {
+                if self.is_external() || absent_nodes == AbsentNodes::NeverMove {
                     record.node_checks.clear();
                 } else {
                     self.record_heartbeat(&record.agent, Some(LATE_AGENT_GRACE)).await?;

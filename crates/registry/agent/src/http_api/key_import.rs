@@ -2,7 +2,7 @@
 
 use super::HttpApi;
 use crate::consul_move::forward_to_consul;
-use crate::ensemble::{EnsembleClient, KeysHome};
+use crate::ensemble::{AbsentNodes, EnsembleClient, KeysHome};
 use consul::{ApiRequest, ApiResponse, ImportBatch};
 
 impl HttpApi {
@@ -23,7 +23,9 @@ impl HttpApi {
         if batch.keys.is_empty() && batch.sessions.is_empty() {
             self.require_stopped_consul(request).await?;
         }
-        let imported = ensemble.import_batch(&batch, &self.0.datacenters.own).await;
+        let has_bridge = !self.cluster_view().bridges.is_empty();
+        let absent_nodes = if has_bridge { AbsentNodes::NeverMove } else { AbsentNodes::MoveLater };
+        let imported = ensemble.import_batch(&batch, &self.0.datacenters.own, absent_nodes).await;
         imported.map_err(|error| ensemble.error_response(&error))?;
         Ok(ApiResponse::text(200, ""))
     }

@@ -55,7 +55,7 @@ fn moved_hosts_use_consuls_locks_until_the_import() {
     let rival = moved.create_session("", "");
     assert_eq!(moved.put(&format!("kv/lock?acquire={rival}"), ""), "false");
     let renewed = moved.put(&format!("session/renew/{SESSION}"), "");
-    assert!(renewed.contains("serfHealth"), "it waits for its agent: {renewed}");
+    assert!(!renewed.contains("serfHealth"), "its node never runs an agent: {renewed}");
     moved.put("kv/a", "two");
     assert!(import(&moved).1.contains("already been imported"));
     assert!(moved.get("kv/a?raw").ends_with("two"));
@@ -73,6 +73,17 @@ fn a_server_in_consuls_data_directory_waits_for_the_import() {
     server.stop(Signal::TERM);
     server.start();
     server.shows("kv/a", "HTTP/1.1 404", true);
+}
+
+#[test]
+fn an_imported_session_waits_for_its_agent() {
+    let mut server = new_server("s", 1, "");
+    server.start();
+    server.shows("kv/a", "HTTP/1.1 404", true);
+    let (is_done, text) = import(&server);
+    assert!(is_done, "{text}");
+    let renewed = server.put(&format!("session/renew/{SESSION}"), "");
+    assert!(renewed.contains("serfHealth"), "{renewed}");
 }
 
 #[test]
