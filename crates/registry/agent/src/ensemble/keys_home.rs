@@ -68,8 +68,12 @@ impl EnsembleClient {
     }
 
     pub(super) async fn learn_keys_home(&self, client: &Client) -> Result<(), EnsembleError> {
-        if self.0.expects_consul_keys {
-            self.claim_for_consul(client).await?;
+        if self.0.expects_consul_keys && self.claim_for_consul(client).await? == KeysHome::Unclaimed
+        {
+            tracing::warn!(
+                "the agents have keys or sessions of their own, so they can neither use nor import \
+                 Consul's: to move those, delete the agents' keys and restart this agent"
+            );
         }
         self.read_keys_home(client).await.map(drop)
     }
