@@ -11,6 +11,7 @@ use crate::rpc::ServerTransport;
 use crate::settings::tls_options;
 use keyring::{Keyring, MessagePurpose};
 use minicbor::{Decode, Encode};
+use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
@@ -149,8 +150,18 @@ impl ServerDialer {
         }
     }
 
-    /// Sends a request that may safely be lost or repeated.
-    pub(super) async fn call(
+    /// Sends a request that may safely be lost or repeated. Returns its result, or why it has none.
+    pub(super) async fn call_json<T: DeserializeOwned>(
+        &self,
+        address: SocketAddr,
+        request: &ServerRequest,
+        within: Duration,
+    ) -> Result<T, String> {
+        let response = self.call(address, request, within).await;
+        response.map_err(|error| error.to_string())?.into_json()
+    }
+
+    async fn call(
         &self,
         address: SocketAddr,
         request: &ServerRequest,

@@ -261,9 +261,8 @@ impl EmbeddedMember {
             }
             let dialer = Arc::clone(&self.0.dialer);
             calls.spawn(async move {
-                let response =
-                    dialer.call(server.address, &ServerRequest::Describe, CALL_MAX).await;
-                let report = response.map_err(|it| it.to_string()).and_then(|it| it.into_json());
+                let report =
+                    dialer.call_json(server.address, &ServerRequest::Describe, CALL_MAX).await;
                 report.inspect_err(|error| tracing::debug!(server.name, error, "no report")).ok()
             });
         }
@@ -274,8 +273,7 @@ impl EmbeddedMember {
         let view = self.view();
         let server = view.servers.iter().find(|server| server.name == leader);
         let address = server.ok_or_else(|| format!("the server {leader} has left"))?.address;
-        let response = self.0.dialer.call(address, &ServerRequest::Join, CALL_MAX).await;
-        let result = response.map_err(|error| error.to_string()).and_then(|it| it.into_json());
+        let result = self.0.dialer.call_json(address, &ServerRequest::Join, CALL_MAX).await;
         result.map_err(|why| format!("the server {leader} does not add this one: {why}"))
     }
 

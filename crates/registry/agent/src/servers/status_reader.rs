@@ -50,8 +50,8 @@ impl ServerStatusReader {
     /// If the server does not respond, or its member does not run.
     pub async fn read_status(&self) -> Result<MemberStatus, String> {
         let address = self.address.ok_or("its address is unknown")?;
-        let response = self.dialer.call(address, &ServerRequest::Describe, CALL_MAX).await;
-        let report: ServerReport = response.map_err(|error| error.to_string())?.into_json()?;
+        let report: ServerReport =
+            self.dialer.call_json(address, &ServerRequest::Describe, CALL_MAX).await?;
         if report.name != self.name {
             return Err(format!("the server at {address} is {:?}", report.name));
         }
