@@ -74,7 +74,7 @@ pub struct BridgeSyncPlan {
     pub unreadable: Vec<(String, String)>,
 }
 
-/// The metadata key that marks an imported instance. Its value is the target's name.
+/// The metadata key that marks an instance or a node as a bridge's copy. Its value names the source.
 pub const ORIGIN_META_KEY: &str = "bridged-from";
 
 /// Compares the znodes of a target with the registered instances. Each registered instance has a

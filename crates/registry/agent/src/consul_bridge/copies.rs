@@ -5,6 +5,7 @@
 //! host migrated. Metadata on the separate node marks that node as a copy, so that the bridge never
 //! copies it back. Each copy has one check, which summarizes the health of the original.
 
+use crate::bridge::ORIGIN_META_KEY;
 use crate::clock::wall_time;
 use base::Time;
 use consul::acl::{AccessLevel, ResourceKind, TokenPermissions};
@@ -298,6 +299,3 @@ impl CatalogWrite {
 fn check_id(instance: &str) -> String {
     format!("bridge:{instance}")
 }
-
-/// The key in a node's metadata that marks it as a copy. Its value names the original side.
-const ORIGIN_META_KEY: &str = "bridged-from";
