@@ -206,6 +206,14 @@ fn a_thousand_seeds_of_raft_pass() {
     passing::<RaftAdapter>(1000, 0);
 }
 
+/// The only voter has logged the addition of a second one, and sends it 800 entries one by one.
+#[test]
+fn a_new_voter_that_catches_up_slowly_counts_as_progress() {
+    let report = run_with_adapter(1941, RaftAdapter::draw_with_leader_churn);
+    assert!(report.violation.is_none(), "{report}");
+    assert!(report.counts.catch_ups_without_commit > 100, "{}", report.counts);
+}
+
 #[test]
 #[ignore = "slow"]
 fn raft_with_one_entry_in_flight_passes() {

@@ -34,7 +34,7 @@ pub(crate) struct CatchUpProgress {
     backlog: Zxid,
     /// How much of the backlog all members have applied.
     applied: Zxid,
-    /// The sum over the members of the last entry of the backlog that each has logged.
+    /// The sum over the core of the last entry of the backlog that each has logged.
     logged: i128,
     /// When `applied` or `logged` last grew, or the faults ended.
     since: Time,
@@ -215,7 +215,8 @@ impl EngineSimulation {
         };
         let slowest = serving.iter().map(|member| self.members[*member].host.state.last).min();
         let applied = slowest.unwrap_or(Zxid::ZERO).min(progress.backlog);
-        let tips = serving.iter().map(|member| self.members[*member].host.disk.live.tip().0);
+        // Raft waits for a new voter as soon as the change is logged, so the whole core counts.
+        let tips = core.iter().map(|member| self.members[*member].host.disk.live.tip().0);
         let logged = tips.map(|tip| i128::from(tip.min(progress.backlog).0)).sum();
         if applied > progress.applied || logged > progress.logged {
             self.counts.catch_ups_without_commit +=
