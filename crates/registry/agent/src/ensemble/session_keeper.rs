@@ -12,6 +12,7 @@ use registry::{Registry, WatchTopic};
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::{MutexGuard, PoisonError};
+use tokio::time::{Instant, sleep_until};
 
 impl EnsembleClient {
     /// Lock order: take the host's lock before the keeper's.
@@ -134,8 +135,9 @@ impl EnsembleClient {
     /// After each connection to the ensemble, creates this agent's presence znode, resumes the
     /// agent's sessions, and campaigns to become a reaper.
     pub(super) async fn run_presence_and_reaper(self) {
+        let mut first_connected_at = None;
         loop {
-            let Err(error) = self.resume_and_reap_sessions().await;
+            let Err(error) = self.resume_and_reap_sessions(&mut first_connected_at).await;
             if matches!(error, EnsembleError::Client(Error::Closed)) {
                 return;
             }
@@ -177,9 +179,18 @@ impl EnsembleClient {
         Ok(new)
     }
 
-    async fn resume_and_reap_sessions(&self) -> Result<Infallible, EnsembleError> {
+    async fn resume_and_reap_sessions(
+        &self,
+        first_connected_at: &mut Option<Instant>,
+    ) -> Result<Infallible, EnsembleError> {
         let (client, host) = (self.connected_client().await?, &self.0.host);
         self.create_presence_znode(&client).await?;
+        // A restore or a recovery removes all presence znodes, also those of running agents. So a
+        // server that has just started gives each agent its grace before it counts as gone.
+        let mut grace_ends_at = *first_connected_at.get_or_insert_with(Instant::now);
+        if self.0.is_embedded {
+            grace_ends_at += self.0.session_grace;
+        }
         // Wait until this agent has joined the cluster and no other agent has its name. If two
         // agents had the same name, the second would end the first agent's sessions, because it
         // lacks the checks that those sessions depend on.
@@ -210,13 +221,18 @@ impl EnsembleClient {
             sessions.extend(new.into_iter().map(|(id, session, _)| (id, session)));
             let (agents, mut of_agents) =
                 client.children_watched(&self.0.layout.presence_root()).await?;
-            let present =
+            let mut present: BTreeSet<String> =
                 agents.iter().filter_map(|name| ZnodeLayout::agent_of_presence(name)).collect();
+            let is_in_grace = Instant::now() < grace_ends_at;
+            if is_in_grace {
+                present.extend(sessions.values().map(|session| session.agent.clone()));
+            }
             self.lock_keeper().track_sessions_to_reap(host.now(), &sessions, &present);
             self.0.has_sessions.notify_one();
             tokio::select! {
                 _ = of_sessions.next() => {}
                 _ = of_agents.next() => {}
+                () = sleep_until(grace_ends_at), if is_in_grace => {}
                 error = guard.lost() => return Err(error.into()),
             }
             // Handle a burst of changes in one pass.

@@ -5,6 +5,7 @@ use super::{Agent, eventually};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use rustix::process::Signal;
 use serde_json::Value;
+use std::time::{Duration, Instant};
 use test_env::free_port;
 
 const KEY: &str = "encrypt = \"AAECAwQFBgcICQoLDA0ODw==\"\n";
@@ -293,6 +294,33 @@ fn a_restore_and_a_recovery_work_from_the_agents_files() {
     client.shows("kv/a?raw&token=root", "\r\nlast", true);
     servers[2].logs("move this directory aside");
     has_voters(&client, &["s1", "s2"]);
+}
+
+#[test]
+fn after_a_restore_an_agent_has_its_grace_to_keep_its_sessions() {
+    let mut server = new_server("s", 1, "quorate { session_grace = \"8s\" }");
+    server.start();
+    let [running, mut dead] = ["running", "dead"].map(|name| Agent::started(name, &server.join()));
+    running.shows("kv/a", "HTTP/1.1 404", true);
+    dead.shows("kv/a", "HTTP/1.1 404", true);
+    let kept = running.create_session("", "");
+    let lost = dead.create_session("", "");
+    let (is_done, text) = server.run(&["backup", "--local", "conf", "backup.gz"]);
+    assert!(is_done, "{text}");
+    server.stop(Signal::TERM);
+    dead.stop(Signal::KILL);
+    let (is_done, text) = server.run(&["restore", "backup.gz", "conf", "--no-wait"]);
+    assert!(is_done, "{text}");
+
+    // The agent is paused, so that the server looks for it before its first heartbeat.
+    running.signal(Signal::STOP);
+    let started_at = Instant::now();
+    server.start();
+    server.shows("session/list", &kept, true);
+    running.signal(Signal::CONT);
+    server.shows(&format!("session/info/{lost}"), "\r\n[]", true);
+    assert!(started_at.elapsed() >= Duration::from_secs(8), "a session ended without its grace");
+    assert!(server.get("session/list").contains(&kept), "{}", server.read("log"));
 }
 
 #[test]
