@@ -67,6 +67,19 @@ impl ConsulAcls {
         KINDS.iter().map(|(list, ..)| get_json(consul, &format!("/v1/acl/{list}"))).collect()
     }
 
+    /// What an import will leave out, apart from the records that the agent refuses.
+    pub(crate) fn problems(&self) -> &[String] {
+        &self.problems
+    }
+
+    /// The tokens that contain their own rules, each as messages name it.
+    pub(crate) fn legacy_tokens(&self) -> Vec<String> {
+        let [_, _, tokens] = &self.records;
+        let is_legacy =
+            |token: &&Value| token["Legacy"] == true || !text(&token["Rules"]).is_empty();
+        tokens.iter().filter(is_legacy).map(record_label).collect()
+    }
+
     pub(crate) fn write(self, agent: SendRequest<'_>) -> Result<AclImportReport, String> {
         let ConsulAcls { datacenter, records, problems } = self;
         let source = format!("{IMPORT_PARAMETER}={}", percent_encode(&datacenter));
@@ -116,18 +129,19 @@ impl AclImportReport {
         match agent(method, path, &body)? {
             (200, _) => Ok(true),
             (400 | 413, why) => {
-                let label = match record["AccessorID"].as_str() {
-                    Some("") => format!("token {:?}", text(&record["Description"])),
-                    Some(accessor) => {
-                        format!("token {accessor} ({:?})", text(&record["Description"]))
-                    }
-                    None => format!("{:?} ({})", text(&record["Name"]), text(&record["ID"])),
-                };
-                self.problems.push(format!("{label}: {why}"));
+                self.problems.push(format!("{}: {why}", record_label(record)));
                 Ok(false)
             }
             (_, why) => Err(format!("the agent: {why}")),
         }
+    }
+}
+
+fn record_label(record: &Value) -> String {
+    match record["AccessorID"].as_str() {
+        Some("") => format!("token {:?}", text(&record["Description"])),
+        Some(accessor) => format!("token {accessor} ({:?})", text(&record["Description"])),
+        None => format!("{:?} ({})", text(&record["Name"]), text(&record["ID"])),
     }
 }
 

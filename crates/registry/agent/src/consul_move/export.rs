@@ -3,7 +3,7 @@
 //! A lock that Consul grants after the read would have two holders. So Consul must commit no
 //! change after it. The read comes from the last leader, which has every acknowledged write.
 
-use crate::acl_import::{ConsulAcls, SendRequest, get_json};
+use crate::acl_import::{ConsulAcls, SendRequest, get_json, items, text};
 use consul::acl::MANAGEMENT_POLICY_ID;
 use consul::{ConsulKey, ConsulSession};
 use serde::de::DeserializeOwned;
@@ -51,6 +51,11 @@ pub fn export_consul(consul: SendRequest<'_>, say: &dyn Fn(&str)) -> Result<Cons
     let mut reader =
         StateReader { has_acls, acl_lists: Vec::new(), export: ConsulExport::default() };
     reader.read(consul)?;
+    if let Some(acls) = &reader.export.acls {
+        refuse_legacy_tokens(acls)?;
+        acls.problems().iter().for_each(|problem| say(&format!("warning: {problem}")));
+    }
+    warn_of_prepared_queries(consul, say)?;
     reader.export.external = super::external::read_registrations(consul)?;
     let peers: Vec<String> = read(consul, "/v1/status/peers")?;
     if peers.len() > 1 {
@@ -67,6 +72,27 @@ pub fn export_consul(consul: SendRequest<'_>, say: &dyn Fn(&str)) -> Result<Cons
         read_while_leaving(consul, &mut reader)?;
     }
     Ok(reader.export)
+}
+
+/// Only a running Consul can convert them.
+fn refuse_legacy_tokens(acls: &ConsulAcls) -> Result<(), String> {
+    let tokens = acls.legacy_tokens();
+    if tokens.is_empty() {
+        return Ok(());
+    }
+    Err(format!(
+        "agents cannot store legacy tokens: {}. Delete each, or give it a policy with \
+         `consul acl token update -upgrade-legacy`",
+        tokens.join(", ")
+    ))
+}
+
+fn warn_of_prepared_queries(consul: SendRequest<'_>, say: &dyn Fn(&str)) -> Result<(), String> {
+    for query in items(&get_json(consul, "/v1/query")?) {
+        let (name, id) = (text(&query["Name"]), text(&query["ID"]));
+        say(&format!("warning: prepared query {name:?} ({id}): agents have no prepared queries"));
+    }
+    Ok(())
 }
 
 /// Keeps an export up to date.
@@ -197,3 +223,45 @@ fn read<T: DeserializeOwned>(consul: SendRequest<'_>, path: &str) -> Result<T, S
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const QUIET_EXPORT: &str = "stop the programs that write keys or join a second server, and run the \
     command again";
+
+#[cfg(test)]
+mod tests {
+    use super::{MANAGEMENT_POLICY_ID, export_consul};
+    use serde_json::json;
+    use std::cell::RefCell;
+
+    /// What an export prints, and its error, if Consul has a token with these rules. The export
+    /// fails when it asks for the servers, which it does before it stops any.
+    fn export_with_token(rules: &str) -> (Vec<String>, String) {
+        let respond = |_, path: &str, _: &str| {
+            let body = match path {
+                "/v1/status/peers" => return Err("the export has gone on".to_owned()),
+                "/v1/status/leader" => json!("10.0.0.1:8300"),
+                "/v1/agent/self" => json!({ "Stats": { "consul": { "leader": "true" } } }),
+                "/v1/acl/token/self" => json!({ "Policies": [{ "ID": MANAGEMENT_POLICY_ID }] }),
+                "/v1/acl/tokens" => json!([{ "AccessorID": "a" }]),
+                "/v1/acl/token/a" => json!({ "AccessorID": "a", "Rules": rules }),
+                "/v1/acl/auth-methods" => json!([{ "Name": "minikube" }]),
+                "/v1/query" => json!([{ "Name": "nearest", "ID": "q" }]),
+                _ => json!([]),
+            };
+            Ok((200, body.to_string()))
+        };
+        let said = RefCell::new(Vec::new());
+        let result = export_consul(&respond, &|line| said.borrow_mut().push(line.to_owned()));
+        (said.into_inner(), result.unwrap_err())
+    }
+
+    #[test]
+    fn a_legacy_token_is_refused_while_consul_still_runs() {
+        let (_, error) = export_with_token("operator = \"read\"");
+        assert!(error.contains("legacy tokens: token a "), "{error}");
+    }
+
+    #[test]
+    fn auth_methods_and_prepared_queries_are_named_while_consul_still_runs() {
+        let (said, error) = export_with_token("");
+        assert_eq!(error, "the export has gone on");
+        assert!(said[0].contains("minikube") && said[1].contains("nearest"), "{said:?}");
+    }
+}
