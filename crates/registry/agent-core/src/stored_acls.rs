@@ -22,6 +22,16 @@ pub(crate) struct AgentTokens {
     recovery: Option<String>,
 }
 
+impl AgentTokens {
+    fn set(&mut self, kind: AgentTokenKind, secret: String) {
+        match kind {
+            AgentTokenKind::Default => self.default = Some(secret),
+            AgentTokenKind::Dns => self.dns = Some(secret),
+            AgentTokenKind::Recovery => self.recovery = Some(secret),
+        }
+    }
+}
+
 impl fmt::Debug for AgentTokens {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("AgentTokens")
@@ -106,19 +116,20 @@ impl AgentCore {
         self.access.agent_tokens = self.local_checks.local.agent_tokens.clone();
     }
 
+    /// Saves a token of this agent. It applies after the next configuration, if that makes tokens
+    /// persistent.
+    pub fn save_agent_token(&mut self, kind: AgentTokenKind, secret: String) {
+        self.local_checks.local.agent_tokens.set(kind, secret);
+        // A response waits for the file only if `checks` has changed too.
+        self.local_checks.versions.local += 1;
+        self.local_checks.versions.checks += 1;
+    }
+
     pub(crate) fn set_agent_token(&mut self, kind: AgentTokenKind, secret: String) {
-        let tokens = &mut self.access.agent_tokens;
-        *match kind {
-            AgentTokenKind::Default => &mut tokens.default,
-            AgentTokenKind::Dns => &mut tokens.dns,
-            AgentTokenKind::Recovery => &mut tokens.recovery,
-        } = Some(secret);
         if self.access.configured.persists_agent_tokens {
-            self.local_checks.local.agent_tokens = tokens.clone();
-            // The response waits for the file only if `checks` has changed too.
-            self.local_checks.versions.local += 1;
-            self.local_checks.versions.checks += 1;
+            self.save_agent_token(kind, secret.clone());
         }
+        self.access.agent_tokens.set(kind, secret);
         self.combine_tokens(self.agent_info.acl.denies_by_default());
     }
 

@@ -136,6 +136,7 @@ impl GossipHost {
         let host = GossipHost(inner);
         if options.pool == GossipPool::Lan {
             host.import_consul_maintenance(options);
+            host.import_consul_tokens(options);
             host.configure(config).await?;
         }
         tracing::info!(name = options.name, %address, "listening for gossip");

@@ -201,20 +201,39 @@ impl AgentFlags {
             }
             return Keyring::parse(&text, Some(path.clone())).map_err(error_with_path(path));
         }
+        let consuls = config.data_dir.as_ref().map(|it| it.join("serf/local.keyring"));
+        let consuls = consuls.filter(|path| path.exists());
         if let Some(Secret(key)) = &config.encrypt {
+            warnings.extend(consuls.and_then(|path| rotated_key_warning(key, &path)));
             return Keyring::parse(key, rotated).map_err(|error| format!("encrypt: {error}"));
         }
         // Fall back to Consul's saved keyring. Consul needs `encrypt` only at its first start, so a
         // configuration may omit it although gossip is encrypted.
-        let consuls =
-            config.data_dir.as_ref().map(|directory| directory.join("serf/local.keyring"));
-        let Some(path) = consuls.filter(|path| path.exists()) else {
-            return Ok(Keyring::default());
-        };
-        let text = std::fs::read(&path).map_err(error_with_path(&path))?;
-        let keys: Vec<String> = serde_json::from_slice(&text).map_err(error_with_path(&path))?;
-        Keyring::parse(&keys.join("\n"), rotated).map_err(error_with_path(&path))
+        let Some(path) = consuls else { return Ok(Keyring::default()) };
+        Keyring::parse(&read_consul_keys(&path)?.join("\n"), rotated)
+            .map_err(error_with_path(&path))
     }
+}
+
+/// The keys that Consul has saved. It encrypts with the first.
+fn read_consul_keys(path: &Path) -> Result<Vec<String>, String> {
+    let text = std::fs::read(path).map_err(error_with_path(path))?;
+    serde_json::from_slice(&text).map_err(error_with_path(path))
+}
+
+/// Consul prefers its saved keys to `encrypt`. An agent cannot, because clusters that have moved
+/// with the key in `encrypt` would split in a rolling upgrade.
+fn rotated_key_warning(encrypt: &str, consuls: &Path) -> Option<String> {
+    let keys = read_consul_keys(consuls).ok()?;
+    if keys.first()? == encrypt {
+        return None;
+    }
+    Some(format!(
+        "encrypt: this agent uses this key, although Consul has replaced it with the first key in \
+         {}. Agents with different keys cannot join each other: unless they have already joined, \
+         put Consul's key into encrypt on all hosts",
+        consuls.display()
+    ))
 }
 
 fn ensemble_credentials(config: &Config) -> Result<EnsembleCredentials, String> {

@@ -104,3 +104,22 @@ fn a_bridge_without_a_decision_on_keys_allows_no_first_session() {
     assert_eq!(status(&restart_with("forward_keys = false")), "200");
     assert_eq!(status(&restart_with("")), "200", "a site of release 1.1 keeps its locks");
 }
+
+#[test]
+fn the_tokens_that_consul_has_saved_are_taken_over_once() {
+    let acl = r#"acl { enabled = true, default_policy = "deny", enable_token_persistence = true
+        tokens { initial_management = "root" } }"#;
+    let mut agent = Agent::new("a", acl);
+    std::fs::create_dir_all(agent.path("data")).unwrap();
+    agent.write("data/acl-tokens.json", r#"{"agent":"other","default":"root"}"#);
+    for _ in 0..2 {
+        agent.start();
+        assert_eq!(status(&agent.get("agent/self")), "200");
+        agent.stop(Signal::KILL);
+    }
+    agent.start();
+    agent.put("agent/token/default", r#"{"Token":""}"#);
+    agent.stop(Signal::KILL);
+    agent.start();
+    assert_eq!(status(&agent.get("agent/self")), "403");
+}
