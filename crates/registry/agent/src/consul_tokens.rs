@@ -1,6 +1,7 @@
 //! Reads the tokens that Consul has saved on this host after `consul acl set-agent-token`. Without
 //! them, DNS queries and requests without a token would lose their permissions when the host moves.
 
+use crate::consul_registrations::read_json;
 use consul::acl::AgentTokenKind;
 use serde::Deserialize;
 use std::fs;
@@ -33,7 +34,7 @@ pub(crate) fn read_agent_tokens(
     if Some(written) <= since {
         return Ok(Vec::new());
     }
-    let file: ConsulTokenFile = serde_json::from_slice(&fs::read(&path)?)?;
+    let file: ConsulTokenFile = read_json(&path)?;
     let mut tokens = vec![
         (AgentTokenKind::Default, file.default),
         (AgentTokenKind::Dns, file.dns),

@@ -7,6 +7,7 @@ mod events;
 mod joining;
 mod peers;
 mod persistence;
+mod takeover;
 
 pub(crate) use joining::ResolveMode;
 pub(crate) use persistence::SaveScope;
@@ -135,8 +136,7 @@ impl GossipHost {
         });
         let host = GossipHost(inner);
         if options.pool == GossipPool::Lan {
-            host.import_consul_maintenance(options);
-            host.import_consul_tokens(options);
+            host.take_over_from_consul(options);
             host.configure(config).await?;
         }
         tracing::info!(name = options.name, %address, "listening for gossip");

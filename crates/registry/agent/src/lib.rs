@@ -27,6 +27,7 @@ pub mod config;
 mod consul_bridge;
 mod consul_maintenance;
 mod consul_move;
+mod consul_registrations;
 mod consul_tokens;
 mod datacenters;
 mod definitions;

@@ -2,7 +2,6 @@
 
 use super::GossipHost;
 use crate::clock::wall_time;
-use crate::consul_tokens::{TOKEN_FILE, read_agent_tokens};
 use consul::acl::StoredAcls;
 use std::io;
 use std::sync::atomic::Ordering;
@@ -17,43 +16,6 @@ pub(crate) enum SaveScope {
 }
 
 impl GossipHost {
-    /// Call it before the services are registered, so that they are never offered.
-    pub(super) fn import_consul_maintenance(&self, options: &crate::AgentOptions) {
-        let Some((dir, consuls)) = self.0.store.as_ref().zip(options.config.data_dir.as_ref())
-        else {
-            return;
-        };
-        let records = crate::consul_maintenance::read_maintenance_checks(
-            consuls,
-            &options.name,
-            dir.last_save_time(),
-        );
-        if let Err(error) = self.with_registry(|it, now, out| it.register(now, &records, out)) {
-            tracing::error!(%error, "cannot keep the maintenance mode that was enabled in Consul");
-        }
-    }
-
-    /// Call it before the first configuration, which applies the tokens.
-    pub(super) fn import_consul_tokens(&self, options: &crate::AgentOptions) {
-        let (Some(dir), Some(consuls)) = (&self.0.store, &options.config.data_dir) else { return };
-        if options.config.acl.enable_token_persistence != Some(true) {
-            return;
-        }
-        match read_agent_tokens(consuls, dir.last_save_time()) {
-            Ok(tokens) => {
-                for (kind, secret) in tokens {
-                    tracing::info!(?kind, "the agent keeps a token that was set in Consul");
-                    self.with_core(|core, _, _| core.save_agent_token(kind, secret));
-                }
-            }
-            Err(error) => tracing::error!(
-                path = %consuls.join(TOKEN_FILE).display(),
-                %error,
-                "cannot keep the agent's tokens: set them again with `consul acl set-agent-token`"
-            ),
-        }
-    }
-
     /// Periodically saves the registry's state if it has changed.
     pub(super) async fn save_periodically(self) {
         let mut saved = None;

@@ -123,3 +123,37 @@ fn the_tokens_that_consul_has_saved_are_taken_over_once() {
     agent.start();
     assert_eq!(status(&agent.get("agent/self")), "403");
 }
+
+#[test]
+fn what_programs_have_registered_with_consul_is_taken_over_once() {
+    let acl = r#"acl { enabled = true, default_policy = "deny", tokens { master = "root" } }"#;
+    let mut agent = Agent::new("a", acl);
+    for directory in ["data/services", "data/checks/state"] {
+        std::fs::create_dir_all(agent.path(directory)).unwrap();
+    }
+    let probe = format!(r#""TCP":"127.0.0.1:{}","Interval":1000000000"#, agent.http);
+    let script = r#""ScriptArgs":["true"],"Interval":1000000000"#;
+    for (id, kind) in [("web", &*probe), ("job", script)] {
+        let service = format!(r#"{{"ID":"{id}","Service":"{id}","Port":80,"ModifyIndex":0}}"#);
+        agent.write(&format!("data/services/{id}"), &format!(r#"{{"Service":{service}}}"#));
+        let check = format!(r#"{{"CheckID":"{id}:1","Name":"c","ServiceID":"{id}"}}"#);
+        let file = format!(r#"{{"Check":{check},"ChkType":{{{kind},"HTTP":"","TTL":0}}}}"#);
+        agent.write(&format!("data/checks/{id}"), &file);
+    }
+    let disk = r#"{"Check":{"CheckID":"disk","Name":"d"},"ChkType":{"TTL":600000000000}}"#;
+    agent.write("data/checks/disk", disk);
+    agent.start();
+    agent.logs("cannot keep a service or check");
+    agent.put("agent/check/pass/disk?token=root", "");
+    agent.shows("health/service/web?passing&token=root", r#""Port":80"#, true);
+    assert!(!agent.get("agent/services?token=root").contains("job"), "its check runs a program");
+
+    agent.stop(Signal::KILL);
+    agent.start();
+    agent.put("agent/check/pass/disk?token=root", "");
+    agent.shows("health/service/web?passing&token=root", r#""Port":80"#, true);
+    agent.put("agent/service/deregister/web?token=root", "");
+    agent.stop(Signal::KILL);
+    agent.start();
+    assert!(!agent.get("agent/services?token=root").contains("web"));
+}
