@@ -19,6 +19,14 @@ fn leader_steps_down_when_its_voter_begins_another_round() {
     }
 }
 
+/// Such a vote does not show that the leader's own round has a better candidate.
+#[test]
+fn leader_begins_a_new_round_after_a_better_vote_from_an_earlier_one() {
+    let mut cluster = led_by_3();
+    cluster.vote(1, cluster.link_to(1, ELECTION), Looking, (1, 5, 0, 0));
+    assert_eq!((cluster.count(3, "stopped leading"), cluster.marks(3).round), (1, 2));
+}
+
 #[test]
 fn leader_steps_down_when_its_voter_follows_another_leader() {
     let mut cluster = led_by_3();
