@@ -3,21 +3,18 @@
 //! Consul keeps each in a file `checks/HASH`. Without them, an instance that an operator has taken
 //! out of service would get traffic again when its host moves.
 
-use crate::consul_registrations::{CheckFile, SavedCheck, read_newer_files};
+use crate::consul_registrations::{CheckFile, SavedCheck};
 use registry::model::{Check, RecordKey, RecordValue, Status, is_maintenance};
-use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// The maintenance checks that Consul has written after `since`, when this agent last saved its own
-/// records. An operator may have ended the older ones here.
-pub(crate) fn read_maintenance_checks(
-    data_dir: &Path,
+/// The maintenance checks in these files, each of which comes with the time when Consul wrote it.
+pub(crate) fn maintenance_checks(
+    check_files: &[(CheckFile, SystemTime)],
     node: &str,
-    since: Option<SystemTime>,
 ) -> Vec<(RecordKey, RecordValue)> {
     let mut records = Vec::new();
-    for (file, written) in read_newer_files::<CheckFile>(&data_dir.join("checks"), since) {
-        let SavedCheck { id, name, notes, service } = file.check;
+    for (file, written) in check_files {
+        let SavedCheck { id, name, notes, service } = file.check.clone();
         if !is_maintenance(&id) {
             continue;
         }

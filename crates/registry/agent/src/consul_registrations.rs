@@ -40,7 +40,7 @@ pub(crate) struct CheckFile {
     chk_type: Option<Fields>,
 }
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub(crate) struct SavedCheck {
     #[serde(rename = "CheckID")]
@@ -56,10 +56,11 @@ pub(crate) struct SavedCheck {
 /// so that it is never offered without one of them.
 pub(crate) fn read_registrations(
     data_dir: &Path,
+    check_files: Vec<(CheckFile, SystemTime)>,
     since: Option<SystemTime>,
 ) -> Vec<SavedRegistration> {
     let mut checks = Vec::new();
-    for (file, _) in read_newer_files::<CheckFile>(&data_dir.join("checks"), since) {
+    for (file, _) in check_files {
         if file.chk_type.is_some() {
             checks.push(file);
         }
@@ -91,7 +92,8 @@ pub(crate) fn read_registrations(
 
 fn service_body(mut saved: Fields, checks: Vec<Value>) -> String {
     let name = saved.remove("Service").unwrap_or_default();
-    saved.retain(|field, _| SERVICE_FIELDS.contains(&field.as_str()));
+    // `Kind` makes the agent refuse a mesh proxy.
+    saved.retain(|field, _| field == "Kind" || SERVICE_FIELDS.contains(&field.as_str()));
     saved.insert("Name".to_owned(), name);
     saved.insert("Checks".to_owned(), checks.into());
     Value::Object(saved).to_string()
@@ -135,10 +137,10 @@ pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> std::io::Result<T> 
     Ok(serde_json::from_slice(&fs::read(path)?)?)
 }
 
-/// The saved fields that a registration has too. `Kind` makes the agent refuse a mesh proxy.
-const SERVICE_FIELDS: [&str; 9] = [
+/// The fields of a service in Consul that a registration has too.
+pub(crate) const SERVICE_FIELDS: &[&str] = &[
     "ID",
-    "Kind",
+    "Service",
     "Tags",
     "Address",
     "TaggedAddresses",

@@ -2,6 +2,7 @@
 
 use crate::acl_import::{SendRequest, get_json, items, text};
 use crate::bridge::ORIGIN_META_KEY;
+use crate::consul_registrations::SERVICE_FIELDS;
 use registry::view::MEMBER_CHECK;
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
@@ -59,16 +60,5 @@ fn copy_fields(record: &Value, names: &[&str]) -> Value {
     fields.collect()
 }
 
-const SERVICE_FIELDS: &[&str] = &[
-    "ID",
-    "Service",
-    "Tags",
-    "Address",
-    "TaggedAddresses",
-    "Meta",
-    "Port",
-    "Weights",
-    "EnableTagOverride",
-];
 const CHECK_FIELDS: &[&str] =
     &["CheckID", "Name", "Status", "Notes", "Output", "ServiceID", "Definition"];

@@ -2,8 +2,8 @@
 
 use super::GossipHost;
 use crate::AgentOptions;
-use crate::consul_maintenance::read_maintenance_checks;
-use crate::consul_registrations::{SavedRegistration, read_registrations};
+use crate::consul_maintenance::maintenance_checks;
+use crate::consul_registrations::{SavedRegistration, read_newer_files, read_registrations};
 use crate::consul_tokens::{TOKEN_FILE, read_agent_tokens};
 use consul::{ApiRequest, ResponseOrWait};
 use std::path::Path;
@@ -14,13 +14,15 @@ impl GossipHost {
     /// which do not know the tokens of Consul's clients until the import.
     pub(super) fn take_over_from_consul(&self, options: &AgentOptions) {
         let (Some(dir), Some(consuls)) = (&self.0.store, &options.config.data_dir) else { return };
+        // What Consul wrote before this agent's last save may have been changed here since.
         let since = dir.last_save_time();
+        let check_files = read_newer_files(&consuls.join("checks"), since);
         // Maintenance modes come first, so that their instances are never offered.
-        let records = read_maintenance_checks(consuls, &options.name, since);
+        let records = maintenance_checks(&check_files, &options.name);
         if let Err(error) = self.with_registry(|it, now, out| it.register(now, &records, out)) {
             tracing::error!(%error, "cannot keep the maintenance mode that was enabled in Consul");
         }
-        for registration in read_registrations(consuls, since) {
+        for registration in read_registrations(consuls, check_files, since) {
             self.repeat_registration(&registration);
         }
         if options.config.acl.enable_token_persistence == Some(true) {
