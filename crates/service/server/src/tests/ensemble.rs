@@ -82,8 +82,25 @@ impl Ensemble {
         }
     }
 
-    /// Waits until all three members are serving. Returns the leader and the other two.
+    /// Waits until all three members serve under one leader. Returns the leader and the other two.
+    ///
+    /// It is not enough that each member has been seen serving. With Totem, a ring of two stops
+    /// serving for a moment when it merges with the third member.
     fn await_all(&self) -> (usize, [usize; 2]) {
+        let until = Instant::now() + TIMEOUT;
+        loop {
+            let leader = self.await_one_leader();
+            let report = self.ask(leader, b"mntr");
+            // A follower starts to serve a little after the leader counts it.
+            if report.contains("zk_synced_followers\t2\n") && self.await_one_leader() == leader {
+                return (leader, [(leader + 1) % 3, (leader + 2) % 3]);
+            }
+            assert!(Instant::now() < until, "the leader lacks a follower: {report}");
+        }
+    }
+
+    /// Waits until each member has been seen serving, and exactly one of them as the leader.
+    fn await_one_leader(&self) -> usize {
         let until = Instant::now() + TIMEOUT;
         loop {
             let modes: Vec<String> =
@@ -91,7 +108,7 @@ impl Ensemble {
             let leads = |index: &usize| modes[*index].contains("Mode: leader\n");
             // The leader may have changed between the queries.
             if let [leader] = (0..3).filter(leads).collect::<Vec<usize>>()[..] {
-                return (leader, [(leader + 1) % 3, (leader + 2) % 3]);
+                return leader;
             }
             assert!(Instant::now() < until, "not one leader: {modes:?}");
         }
@@ -152,7 +169,6 @@ fn over_paxos_every_member_reports_its_role() {
 fn reports_its_role(engine: &'static [(&'static str, &'static str)]) {
     let ensemble = Ensemble::start(engine);
     let (leader, [one, other]) = ensemble.await_all();
-    ensemble.await_answer(leader, b"mntr", "zk_synced_followers\t2\n");
     let mut key = Client::open(ensemble.members[one].address);
     assert_eq!(key.create("/a", b"one"), 0);
     // One transaction opened the session, the other created the node. A member counts a proposal
@@ -223,7 +239,6 @@ fn over_paxos_a_leader_measures_its_learners() {
 fn measures_its_learners(keys: &'static [(&'static str, &'static str)]) {
     let ensemble = Ensemble::start(keys);
     let (leader, others) = ensemble.await_all();
-    ensemble.await_answer(leader, b"mntr", "zk_synced_followers\t2\n");
     // When Paxos members start together, each may lead briefly. A follower may therefore still
     // report queue metrics from its time as leader.
     let earlier = ensemble.ask(others[1], b"mntr");
@@ -358,7 +373,6 @@ fn nonsense() -> Vec<Vec<u8>> {
 fn non_members_are_rejected_without_disruption() {
     let ensemble = Ensemble::start(&[]);
     let (leader, others) = ensemble.await_all();
-    ensemble.await_answer(leader, b"mntr", "zk_synced_followers\t2\n");
     let elections = ensemble.elections();
     let mut key = Client::open(ensemble.members[others[0]].address);
     for bytes in nonsense() {
@@ -404,7 +418,6 @@ fn over_paxos_non_members_are_rejected_without_disruption() {
 fn rejects_non_members(engine: &'static [(&'static str, &'static str)]) {
     let ensemble = Ensemble::start(engine);
     let (leader, others) = ensemble.await_all();
-    ensemble.await_answer(leader, b"mntr", "zk_synced_followers\t2\n");
     let elections = ensemble.elections();
     let mut key = Client::open(ensemble.members[others[0]].address);
     for bytes in nonsense() {

@@ -26,6 +26,7 @@ fn ensemble(kinds: &[ServerKind]) -> Result<(Ensemble, Vec<SocketAddr>)> {
         "tickTime=500",
         "initLimit=20",
         "syncLimit=10",
+        "maxSessionTimeout=600000",
         "admin.rateLimiterIntervalInMS=0",
         "4lw.commands.whitelist=*",
         "audit.enable=true",
@@ -90,7 +91,8 @@ fn restore(admin: SocketAddr, snapshot: &[u8]) -> Result<()> {
 fn restores(kind: ServerKind) -> Result<()> {
     let (mut ensemble, admin) = ensemble(&[kind.clone(), kind.clone(), kind])?;
     ensemble.start_all()?;
-    let mut other = Client::open(ensemble.address(2))?;
+    // This client sends no pings, and its session must outlast the restores on a busy machine.
+    let mut other = Client::open_with_timeout(ensemble.address(2), 600_000)?;
     for (path, flags) in [("/old", 0), ("/old/below", 0), ("/live", 0), ("/live/lock", 1)] {
         other.call_ok(create(path, flags))?;
     }

@@ -76,7 +76,7 @@ fn transport_can_be_changed_by_a_rolling_restart() {
     for index in 0..3 {
         ensemble.stop(index);
         ensemble.start_one(index);
-        ensemble.await_whole_ring();
+        ensemble.await_all();
         (0..3).for_each(|at| ensemble.write(at, &format!("/{index}-{at}"), &[7; 100_000]));
     }
     for index in 0..3 {
@@ -133,17 +133,6 @@ fn garbage_and_other_keys_are_counted_and_keys_change_without_a_restart() {
 }
 
 impl Ensemble {
-    /// Waits until all three members serve in the same ring. It is not enough that each member is
-    /// serving: while smaller rings are merging, a member that is serving now may still be excluded
-    /// for a moment.
-    fn await_whole_ring(&self) {
-        let until = Instant::now() + TIMEOUT;
-        while !self.ask(self.await_all().0, b"mntr").contains("zk_synced_followers\t2\n") {
-            assert!(Instant::now() < until, "the ring lacks a member");
-        }
-        self.await_all();
-    }
-
     /// Creates a znode on one member, and reads it on the next.
     fn write(&self, index: usize, path: &str, data: &[u8]) {
         assert_eq!(Client::open(self.members[index].address).create(path, data), 0);
