@@ -98,7 +98,7 @@ pub(crate) fn initial_tags(options: &AgentOptions) -> BTreeMap<String, String> {
 /// Keeps the view current for as long as the agent runs.
 pub(crate) fn watch_cluster(host: GossipHost) -> ClusterWatch {
     let mut changes = host.membership_changes();
-    let read = move || Arc::new(host.with_core(|core, _, _| ClusterView::read(core)));
+    let read = move || Arc::new(ClusterView::current(&host));
     let (sender, receiver) = watch::channel(read());
     tokio::spawn(async move {
         while !sender.is_closed() {
@@ -115,6 +115,11 @@ pub(crate) fn watch_cluster(host: GossipHost) -> ClusterWatch {
 }
 
 impl ClusterView {
+    /// Reads all members, without the delay of a [`ClusterWatch`].
+    pub(crate) fn current(host: &GossipHost) -> ClusterView {
+        host.with_core(|core, _, _| ClusterView::read(core))
+    }
+
     fn read(core: &AgentCore) -> ClusterView {
         let mut view = ClusterView::default();
         for member in core.swim().members() {

@@ -215,12 +215,16 @@ impl EmbeddedMember {
             self.wait_for("another agent has this name".to_owned());
             return Ok(());
         }
-        let step = first_step(&self.report(), &self.ask_other_servers().await, &self.view());
+        let view = self.view();
+        let step = first_step(&self.report(), &self.ask_other_servers().await, &view);
         let membership = match step {
             FirstStep::Found(_) if !host.has_joined() => {
                 self.wait_for("this server has not joined its cluster yet".to_owned());
                 return Ok(());
             }
+            // The shared view lags behind gossip, and may lack the servers that this one has just
+            // met. The next round decides again.
+            FirstStep::Found(_) if *view != ClusterView::current(host) => return Ok(()),
             FirstStep::Found(membership) => {
                 tracing::info!(voters = ?membership.file_text(), "founding the ensemble");
                 self.create_files(membership.clone()).await?;

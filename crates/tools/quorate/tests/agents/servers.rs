@@ -148,6 +148,24 @@ fn the_gossip_key_does_not_replace_a_certificate() {
     has_voters(&server, &["s"]);
 }
 
+/// The client's arrival delays the next update of the new server's view of the cluster. Whether the
+/// server decides during that delay depends on timers, so there are several attempts.
+#[test]
+fn a_server_that_has_just_met_an_ensemble_founds_no_second_one() {
+    for _ in 0..3 {
+        let mut first = new_server("first", 1, KEY);
+        first.start();
+        has_voters(&first, &["first"]);
+        first.signal(Signal::STOP);
+        let mut second = new_server("second", 1, &format!("{KEY}{}", first.join()));
+        second.start();
+        let _client = Agent::started("client", &format!("{KEY}{}", second.join()));
+        second.logs("an agent has joined name=client");
+        first.signal(Signal::CONT);
+        has_voters(&first, &["first", "second"]);
+    }
+}
+
 #[test]
 fn sessions_outlast_their_server_and_end_with_their_agent_or_check() {
     let mut servers = three_servers(&format!("{KEY}quorate {{ session_grace = \"12s\" }}"));
