@@ -94,6 +94,12 @@ fn members_pass_a_barrier_together() {
 }
 
 #[test]
+fn a_recipe_creates_its_path_again_if_a_container_is_deleted_meanwhile() {
+    let seed = 20_270_105_000_564;
+    campaign(seed..seed + 1, 1, |seed| recipe_options(seed, EngineKind::Totem, None));
+}
+
+#[test]
 #[ignore = "long"]
 fn items_are_confirmed_once_and_none_is_lost() {
     assert!(seeds(60, EngineKind::Zab, "queues").marks["confirmed"] > 1000);

@@ -183,30 +183,47 @@ impl RecipeContext {
         acl: &[Acl],
     ) -> Result<(), Error> {
         // Servers before ZooKeeper 3.5 have no containers.
-        let mut modes = [ZnodeMode::Container, ZnodeMode::Persistent].into_iter().cycle();
-        for mode in modes.by_ref().take(ATTEMPTS_MAX) {
-            let ends =
-                directory.match_indices('/').skip(1).map(|(at, _)| at).chain([directory.len()]);
-            let create = |end| {
-                let data = if end == directory.len() { data.clone() } else { Bytes::new() };
-                self.send_write(MultiWriteOp::create(directory[..end].to_owned(), &data, acl, mode))
-            };
-            let answers: Vec<_> = ends.map(create).collect();
-            // Errors on ancestors matter only if the znode itself cannot be created.
-            let mut first = None;
-            let mut last = Ok(());
-            for answer in answers {
-                last = match answer.await {
-                    Ok(_) | Err(Error::Refused(ErrorCode::NodeExists)) => Ok(()),
-                    Err(error) => Err(first.get_or_insert(error).clone()),
-                };
+        let modes = [ZnodeMode::Container, ZnodeMode::Persistent].into_iter().cycle();
+        for mode in modes.take(ATTEMPTS_MAX) {
+            let mut result = self.create_path(directory, data, acl, mode).await;
+            // The server can delete an ancestor that is an empty container between two creates.
+            let mut retries = 0;
+            while result == Err(Error::Refused(ErrorCode::NoNode)) && retries < PATH_RETRIES_MAX {
+                retries += 1;
+                result = self.create_path(directory, data, acl, mode).await;
             }
-            match last {
+            match result {
                 Err(Error::Unknown | Error::Refused(ErrorCode::Unimplemented)) => {}
-                last => return last,
+                result => return result,
             }
         }
         Err(Error::Unknown)
+    }
+
+    /// Sends one create for each ancestor and for the znode itself, and waits for all replies.
+    async fn create_path(
+        &self,
+        directory: &str,
+        data: &Bytes,
+        acl: &[Acl],
+        mode: ZnodeMode,
+    ) -> Result<(), Error> {
+        let ends = directory.match_indices('/').skip(1).map(|(at, _)| at).chain([directory.len()]);
+        let create = |end| {
+            let data = if end == directory.len() { data.clone() } else { Bytes::new() };
+            self.send_write(MultiWriteOp::create(directory[..end].to_owned(), &data, acl, mode))
+        };
+        let answers: Vec<_> = ends.map(create).collect();
+        // Errors on ancestors matter only if the znode itself cannot be created.
+        let mut first = None;
+        let mut last = Ok(());
+        for answer in answers {
+            last = match answer.await {
+                Ok(_) | Err(Error::Refused(ErrorCode::NodeExists)) => Ok(()),
+                Err(error) => Err(first.get_or_insert(error).clone()),
+            };
+        }
+        last
     }
 }
 
