@@ -2,6 +2,8 @@
 
 mod engine;
 
+pub(crate) use engine::token_timeout;
+
 use crate::faults;
 use crate::options::Options;
 use crate::reconfigure::operator_id;

@@ -3,7 +3,7 @@
 //! The limit for convergence is minutes long, because it covers every client and every backlog. It
 //! does not reveal a member that waits out a timeout although all that it needs is there.
 
-use crate::ensemble::{Engine, EnsembleOptions};
+use crate::ensemble::{Engine, EnsembleOptions, token_timeout};
 use crate::events::{StepResult, World};
 use crate::machine::SimMachine;
 use base::Time;
@@ -73,12 +73,13 @@ fn is_recovering(machine: &SimMachine, now: Time) -> bool {
 }
 
 fn first_write_time_max(ensemble: &EnsembleOptions, others: OtherMembers) -> Duration {
-    match &ensemble.engine {
-        Engine::Raft(limits) | Engine::Paxos(limits) | Engine::Totem(limits) => {
-            // The network's delays are in units of ZAB's `syncLimit`, with every engine.
-            let unit = ensemble.limits.sync_time().max(limits.election_timeout * 2);
-            unit * FIRST_WRITE_UNITS
+    let failure_detection_time = match &ensemble.engine {
+        Engine::Raft(limits) | Engine::Paxos(limits) => limits.election_timeout * 2,
+        Engine::Totem(limits) => token_timeout(limits),
+        Engine::Zab | Engine::Other(_) => {
+            return zab_first_write_time_max(&ensemble.limits, others);
         }
-        Engine::Zab | Engine::Other(_) => zab_first_write_time_max(&ensemble.limits, others),
-    }
+    };
+    // The network's delays are in units of ZAB's `syncLimit`, with every engine.
+    ensemble.limits.sync_time().max(failure_detection_time) * FIRST_WRITE_UNITS
 }

@@ -8,6 +8,7 @@ use broadcast::PortId;
 use bytes::Bytes;
 use node::{EngineConfig, PaxosConfig, RaftConfig, TotemConfig};
 use sim_kit::net::MULTICAST_ADDRESS;
+use std::time::Duration;
 use trace::view::MessageDescription;
 
 impl Options {
@@ -51,10 +52,8 @@ impl Options {
                 let mut config =
                     TotemConfig::new(own, 1, first).expect("every ensemble has voters");
                 config.engine.limits = *limits;
-                // Use a longer timeout: the token must visit all members, and one hop may take a
-                // tenth of the election timeout.
                 config.engine.timing =
-                    totem::RingTimeouts::from_token_timeout(limits.election_timeout * 5);
+                    totem::RingTimeouts::from_token_timeout(token_timeout(limits));
                 if let Some(greedy) = &self.greedy {
                     // Over TCP, each of the ring's datagrams must fit a frame.
                     config.engine.sizes.datagram = greedy.field_size_max;
@@ -78,4 +77,10 @@ impl Options {
             limits: ensemble.limits,
         }))
     }
+}
+
+/// Totem's failure detection time. It is longer than in a server, because the token must visit all
+/// members, and one hop may take a tenth of the election timeout.
+pub(crate) fn token_timeout(limits: &paxos::ReplicationLimits) -> Duration {
+    limits.election_timeout * 5
 }
