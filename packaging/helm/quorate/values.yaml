@@ -79,9 +79,9 @@ backup:
   keep: 7
   # The ordinal of the pod that provides the backups.
   pod: 0
-  # The job reaches that pod through `pods/exec`, for which the chart creates a Role. With true, it
-  # mounts the pod's volume instead. Under SELinux, that can lock the server out of its files.
-  mountData: false
+  # The job mounts that pod's volume. Under SELinux, that can lock the server out of its files.
+  # With false, it uses `pods/exec` instead, for which the chart creates a Role.
+  mountData: true
   # A backup needs a few MiB, whatever the size of the tree.
   resources: {}
 
