@@ -7,6 +7,7 @@
 mod export;
 mod external;
 mod import;
+mod keys;
 mod proxy;
 
 pub use export::{ConsulExport, export_consul};

@@ -3,6 +3,7 @@
 //! A lock that Consul grants after the read would have two holders. So Consul must commit no
 //! change after it. The read comes from the last leader, which has every acknowledged write.
 
+use super::keys::{parse_list, read_keys_in_batches};
 use crate::acl_import::{ConsulAcls, SendRequest, get_json, items, text};
 use consul::acl::MANAGEMENT_POLICY_ID;
 use consul::{ConsulKey, ConsulSession};
@@ -50,7 +51,7 @@ pub fn export_consul(consul: SendRequest<'_>, say: &dyn Fn(&str)) -> Result<Cons
     // A first read finds the problems while Consul still runs.
     let mut reader =
         StateReader { has_acls, acl_lists: Vec::new(), export: ConsulExport::default() };
-    reader.read(consul)?;
+    reader.read(consul, read_keys_in_batches(consul)?)?;
     if let Some(acls) = &reader.export.acls {
         refuse_legacy_tokens(acls)?;
         acls.problems().iter().for_each(|problem| say(&format!("warning: {problem}")));
@@ -60,10 +61,11 @@ pub fn export_consul(consul: SendRequest<'_>, say: &dyn Fn(&str)) -> Result<Cons
     let peers: Vec<String> = read(consul, "/v1/status/peers")?;
     if peers.len() > 1 {
         wait_for_lost_quorum(consul, &leader, &peers, say)?;
-        reader.read(&|method, path, body| {
+        let stale: SendRequest<'_> = &|method, path, body| {
             let separator = if path.contains('?') { '&' } else { '?' };
             consul(method, &format!("{path}{separator}stale"), body)
-        })?;
+        };
+        reader.read(stale, read_keys_in_batches(stale)?)?;
     } else {
         if !reader.read_and_watch(consul, "3s")? {
             return Err(format!("keys keep changing, and Consul has one server: {QUIET_EXPORT}"));
@@ -104,8 +106,9 @@ struct StateReader {
 }
 
 impl StateReader {
-    fn read(&mut self, consul: SendRequest<'_>) -> Result<(), String> {
-        self.export.keys = parse_keys(consul(Method::GET, "/v1/kv/?recurse", "")?)?;
+    /// Takes the keys that have just been read, and reads the sessions and ACLs.
+    fn read(&mut self, consul: SendRequest<'_>, keys: Vec<ConsulKey>) -> Result<(), String> {
+        self.export.keys = keys;
         for key in &self.export.keys {
             if let Err(refusal) = key.to_operation() {
                 let why = String::from_utf8_lossy(&refusal.body);
@@ -128,19 +131,12 @@ impl StateReader {
     fn read_and_watch(&mut self, consul: SendRequest<'_>, wait: &str) -> Result<bool, String> {
         let agent = get_json(consul, "/v1/agent/self")?;
         let index = agent["Stats"]["raft"]["applied_index"].as_str().ok_or("no Raft index")?;
-        self.read(consul)?;
+        // A server that is leaving has no time for many requests.
+        self.read(consul, parse_list(consul(Method::GET, "/v1/kv/?recurse", "")?)?)?;
         match consul(Method::GET, &format!("/v1/kv/?recurse&wait={wait}&index={index}"), "") {
-            Ok(response) => Ok(parse_keys(response)? == self.export.keys),
+            Ok(response) => Ok(parse_list::<ConsulKey>(response)? == self.export.keys),
             Err(_) => Ok(true),
         }
-    }
-}
-
-fn parse_keys(response: (u16, String)) -> Result<Vec<ConsulKey>, String> {
-    match response {
-        (200, body) => serde_json::from_str(&body).map_err(|error| format!("the keys: {error}")),
-        (404, _) => Ok(Vec::new()),
-        (_, why) => Err(why),
     }
 }
 
