@@ -209,6 +209,10 @@ fn memory_advice(command: &Command) -> Option<&'static str> {
     if matches!(command, Command::Backup(_)) {
         return Some(memory_watchdog::BACKUP_ADVICE);
     }
+    #[cfg(feature = "transactions")]
+    if matches!(command, Command::Tx(arguments) if !arguments.is_server()) {
+        return Some(memory_watchdog::GENERAL_ADVICE);
+    }
     let grows = matches!(
         command,
         Command::Restore(_)
@@ -273,5 +277,18 @@ mod tests {
     #[test]
     fn the_command_line_is_consistent() {
         Cli::command().debug_assert();
+    }
+
+    #[cfg(feature = "transactions")]
+    #[test]
+    fn the_memory_watchdog_stops_a_list_of_transactions_but_not_their_server() {
+        use clap::Parser;
+
+        let is_watched = |verb| {
+            let cli = Cli::try_parse_from(["quorate", "tx", verb, "--no-databases"]).unwrap();
+            super::memory_advice(&cli.command).is_some()
+        };
+        assert!(is_watched("list"));
+        assert!(!is_watched("serve"));
     }
 }
