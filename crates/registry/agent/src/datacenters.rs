@@ -8,6 +8,7 @@ use crate::host::GossipHost;
 use crate::peer_requests::{
     ForwardedDnsQuery, ForwardedHttpRequest, PeerRequest, PeerRequestEnvelope,
 };
+use crate::rpc::FRAME_MAX;
 use agent_core::member_tags;
 use consul::ApiResponse;
 use minicbor::bytes::ByteVec;
@@ -146,6 +147,15 @@ impl ForwardedResponse {
         }
     }
 
+    /// The response for another agent's request, which must fit one frame.
+    pub(crate) fn for_peer(response: ApiResponse) -> ForwardedResponse {
+        if response.body.len() > FRAME_MAX as usize {
+            let text = "the response is too large to forward: it has more than 16 MiB";
+            return ForwardedResponse::new(ApiResponse::text(413, text));
+        }
+        ForwardedResponse::new(response)
+    }
+
     pub(crate) fn into_answer(self) -> ApiResponse {
         let headers = self.headers.into_iter().filter_map(|(name, value)| {
             let known = FORWARDED_HEADERS.into_iter().find(|known| *known == name)?;
@@ -204,5 +214,11 @@ mod tests {
         response.headers.push(("X-Content-Type-Options", "nosniff".into()));
         response.headers.push(("Content-Security-Policy", "sandbox".into()));
         assert_eq!(ForwardedResponse::new(response.clone()).into_answer(), response);
+    }
+
+    #[test]
+    fn a_response_that_fits_no_frame_becomes_an_error() {
+        let response = ApiResponse::json(200, vec![0; 17 << 20].into());
+        assert_eq!(ForwardedResponse::for_peer(response).status, 413);
     }
 }

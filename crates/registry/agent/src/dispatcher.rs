@@ -71,14 +71,14 @@ impl PeerRequestDispatcher {
                 &key_rotation::apply_forwarded_command(&self.datacenters, &order, token.as_deref())
                     .await,
             )),
-            PeerRequest::Http(request) => Some(encode_response(&ForwardedResponse::new(
+            PeerRequest::Http(request) => Some(encode_response(&ForwardedResponse::for_peer(
                 self.http_api.handle_forwarded_request(&request).await,
             ))),
             // Other datacenters have their own keys, and so their own bridges.
             PeerRequest::ConsulKeys(_) if is_from_afar => None,
             PeerRequest::ConsulKeys(request) => {
                 let response = self.consul_keys.as_ref()?.send(request).await;
-                Some(encode_response(&ForwardedResponse::new(response)))
+                Some(encode_response(&ForwardedResponse::for_peer(response)))
             }
             PeerRequest::Dns(query) => {
                 let by = if query.is_by_tcp { Transport::Tcp } else { Transport::Udp };

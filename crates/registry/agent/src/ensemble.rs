@@ -13,6 +13,7 @@ mod forwarded_agents;
 mod janitor;
 mod keys_home;
 mod operations;
+mod response_memory;
 mod session_keeper;
 mod sessions;
 mod skip_acl;
@@ -29,6 +30,7 @@ use agent_core::{ForwardedPresence, SessionExpiryTracker};
 use consul::kv::{Operation, SessionRecord, ZnodeLayout};
 use consul::{ApiResponse, EnsembleAction, EnsembleRequest};
 use quorate_client::{Builder, Client, Error};
+use response_memory::ResponseMemory;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -59,6 +61,7 @@ struct EnsembleClientInner {
     connection: Mutex<ConnectionState>,
     /// Limits how many memory-intensive responses are built concurrently.
     large_responses: Semaphore,
+    response_memory: ResponseMemory,
     /// The znodes to protect, if the agent has a way to do that.
     subtree: Option<ProtectedSubtree>,
     /// The znode with the default ACL policy of this agent's datacenter.
@@ -120,6 +123,7 @@ impl EnsembleClient {
             host,
             connection: Mutex::new(ConnectionState::None),
             large_responses: Semaphore::new(LARGE_ANSWERS_MAX),
+            response_memory: ResponseMemory::new(options.has_spare_memory),
         }));
         tokio::spawn(ensemble.clone().campaign_for_janitor());
         tokio::spawn(ensemble.clone().run_session_keeper());
@@ -203,13 +207,8 @@ impl EnsembleClient {
                 if let (Some(wait), [operation]) = (request.wait, &operations[..]) {
                     self.run_blocking_query(operation, wait).await?;
                 }
-                let is_large = |operation| matches!(operation, &Operation::List(_));
-                let _seat = match operations.iter().any(is_large) {
-                    true => self.0.large_responses.acquire().await.ok(),
-                    false => None,
-                };
-                request
-                    .outcome_response(self.execute_operations(operations, request.is_stale).await?)
+                let attempt = || self.respond_to_operations(request, operations);
+                self.0.response_memory.retry_until_it_fits(attempt).await?
             }
             EnsembleAction::CreateSession(session) => {
                 request.session_created_response(&self.create_session(&client, session).await?)
@@ -231,6 +230,21 @@ impl EnsembleClient {
                 request.sessions_response(index, &sessions)
             }
         })
+    }
+
+    async fn respond_to_operations(
+        &self,
+        request: &EnsembleRequest,
+        operations: &[Operation],
+    ) -> Result<ApiResponse, EnsembleError> {
+        let is_large = |operation| matches!(operation, &Operation::List(_));
+        let _seat = match operations.iter().any(is_large) {
+            true => self.0.large_responses.acquire().await.ok(),
+            false => None,
+        };
+        let (outcome, reservation) = self.execute_operations(operations, request.is_stale).await?;
+        let response = request.outcome_response(outcome);
+        Ok(ApiResponse { body: reservation.pass_to_body(response.body), ..response })
     }
 
     fn lock_connection(&self) -> std::sync::MutexGuard<'_, ConnectionState> {

@@ -64,6 +64,8 @@ pub struct AgentOptions {
     pub login: EnsembleCredentials,
     /// Runs the Raft member of a [server](AgentOptions::is_server).
     pub member_runner: Option<Arc<dyn MemberRunner>>,
+    /// Whether the process may take this many more bytes for a response.
+    pub has_spare_memory: fn(usize) -> bool,
     /// The settings from Consul's configuration files and flags. If a setting also has its own
     /// field in `AgentOptions`, the agent uses only that field: see [`AgentOptions::from_consul`].
     pub config: Config,
@@ -115,6 +117,7 @@ impl AgentOptions {
             ensemble: None,
             login: EnsembleCredentials::default(),
             member_runner: None,
+            has_spare_memory: |_| true,
             config: Config::default(),
         }
     }

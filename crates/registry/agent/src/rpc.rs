@@ -146,7 +146,7 @@ async fn read_frame(stream: &mut TcpStream, head: u32) -> io::Result<(RpcKind, V
 }
 
 /// The maximum frame length, in bytes: several times the largest response of an agent.
-const FRAME_MAX: u32 = (1 << 24) - 1;
+pub(crate) const FRAME_MAX: u32 = (1 << 24) - 1;
 /// The connect timeout. It is long enough for the operating system to retry the connection once.
 const CONNECT_MAX: Duration = Duration::from_secs(3);
 /// The timeout for reading a request, and for writing its response.

@@ -294,7 +294,16 @@ pub(crate) fn add_jitter(wait: Duration, now: Time) -> Duration {
 
 /// Renders JSON, optionally pretty-printed.
 pub(crate) fn to_json_bytes<T: Serialize + ?Sized>(value: &T, is_pretty: bool) -> Bytes {
-    let mut bytes = Vec::new();
+    to_json_bytes_with_capacity(value, is_pretty, 0)
+}
+
+/// The same for a long value. A buffer that doubles as it fills would take up to twice the memory.
+pub(crate) fn to_json_bytes_with_capacity<T: Serialize + ?Sized>(
+    value: &T,
+    is_pretty: bool,
+    capacity: usize,
+) -> Bytes {
+    let mut bytes = Vec::with_capacity(capacity);
     let written = if is_pretty {
         let form = PrettyFormatter::with_indent(b"    ");
         value.serialize(&mut Serializer::with_formatter(&mut bytes, form))

@@ -13,9 +13,9 @@ pub(crate) mod transactions;
 
 use crate::acl::{AccessLevel, ResourceKind, TokenPermissions};
 use crate::agent_info::AgentInfo;
-use crate::api::{add_jitter, to_json_bytes};
+use crate::api::{add_jitter, to_json_bytes, to_json_bytes_with_capacity};
 use crate::contract::{ApiRequest, ApiResponse};
-use crate::kv::{KEY_MAX_BYTES, Operation, SLASHES_MAX, SessionRecord, ZnodeLayout};
+use crate::kv::{KEY_MAX_BYTES, KeyValueEntry, Operation, SLASHES_MAX, SessionRecord, ZnodeLayout};
 use crate::options::QueryOptions;
 use crate::rejection::HttpRejection;
 use crate::routes::{self, Handler};
@@ -114,6 +114,17 @@ impl EnsembleRequest {
 
     fn json_response<T: Serialize + ?Sized>(&self, status: u16, value: &T) -> ApiResponse {
         ApiResponse::json(status, to_json_bytes(value, self.is_pretty))
+    }
+
+    /// The same for JSON that has these keys.
+    fn keys_response(
+        &self,
+        status: u16,
+        value: &impl Serialize,
+        entries: &[KeyValueEntry],
+    ) -> ApiResponse {
+        let capacity = json_types::estimate_json_length(entries);
+        ApiResponse::json(status, to_json_bytes_with_capacity(value, self.is_pretty, capacity))
     }
 }
 

@@ -69,7 +69,7 @@ pub use peers::{PeerConnection, PeerDialer};
 pub use process::container::{Container, ContainerRoom};
 pub use process::environment::{environment, file_descriptors};
 pub use process::failure::FatalErrorSignal;
-pub use process::memory::has_little_memory;
+pub use process::memory::{has_little_memory, has_spare_memory};
 pub use process::sync::set_abort_hook;
 pub use server::{Options, RecoveredServer, Server};
 pub use service::remote_client::{AccessDenied, AdminCaller};

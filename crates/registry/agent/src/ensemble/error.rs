@@ -16,6 +16,11 @@ pub(crate) enum EnsembleError {
     Busy,
     #[error("these keys hold more than {0} MiB: request fewer keys, or only their names")]
     TooMuch(usize),
+    #[error(
+        "not enough memory to list these keys: request fewer keys, or raise the memory limit of \
+         the agents that use the ensemble"
+    )]
+    NoMemory,
     #[error("a transaction of {0} bytes is too large: it writes more than 1 MiB")]
     TooLarge(usize),
     /// A check that a session depends on is missing or critical.
@@ -65,6 +70,7 @@ impl EnsembleError {
                 ApiResponse::text(413, &self.to_string())
             }
             EnsembleError::Busy
+            | EnsembleError::NoMemory
             | EnsembleError::Check(_)
             | EnsembleError::OpenZnodes
             | EnsembleError::Unreadable(_) => ApiResponse::text(500, &self.to_string()),

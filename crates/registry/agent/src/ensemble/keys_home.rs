@@ -204,7 +204,7 @@ impl EnsembleClient {
         }
         let operations: Result<Vec<_>, _> = keys.iter().map(ConsulKey::to_operation).collect();
         let operations = operations.map_err(EnsembleError::Denied)?;
-        let outcome = self.execute_operations(&operations, false).await?;
+        let (outcome, _) = self.execute_operations(&operations, false).await?;
         let Some((at, error)) = outcome.failures.first() else { return Ok(()) };
         let text = format!("cannot import the key {:?}: {error:?}", keys[*at].key);
         Err(EnsembleError::Denied(ApiResponse::text(500, &text)))

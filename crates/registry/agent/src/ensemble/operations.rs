@@ -1,5 +1,6 @@
 //! Executes plans optimistically: reads, writes, and retries after a conflict.
 
+use super::response_memory::MemoryReservation;
 use super::{EnsembleClient, EnsembleError};
 use consul::BlockingQueryParams;
 use consul::kv::{
@@ -19,19 +20,20 @@ enum PendingRead {
 
 impl EnsembleClient {
     /// Executes operations atomically. A deletion that proceeds in steps is repeated until no key
-    /// is left.
+    /// is left. The reservation is for building a response from the outcome.
     pub(super) async fn execute_operations(
         &self,
         operations: &[Operation],
         is_stale: bool,
-    ) -> Result<TxnOutcome, EnsembleError> {
+    ) -> Result<(TxnOutcome, MemoryReservation<'_>), EnsembleError> {
         let client = self.connected_client().await?;
         loop {
-            let outcome = self.try_execute_operations(&client, operations, is_stale).await?;
+            let (outcome, reservation) =
+                self.try_execute_operations(&client, operations, is_stale).await?;
             let is_stepwise =
                 matches!(operations, [Operation::DeleteAll { is_stepwise: true, .. }]);
             if !is_stepwise || outcome.names.is_empty() {
-                return Ok(outcome);
+                return Ok((outcome, reservation));
             }
         }
     }
@@ -41,15 +43,16 @@ impl EnsembleClient {
         client: &Client,
         operations: &[Operation],
         is_stale: bool,
-    ) -> Result<TxnOutcome, EnsembleError> {
+    ) -> Result<(TxnOutcome, MemoryReservation<'_>), EnsembleError> {
         for attempt in 1..=ATTEMPTS_MAX {
-            let plan = self.read_and_plan(client, operations, is_stale).await?;
+            let mut reservation = self.0.response_memory.reservation(operations);
+            let plan = self.read_and_plan(client, operations, is_stale, &mut reservation).await?;
             // After several attempts, accept a list that is not a consistent snapshot. That is safe
             // because the response carries the index of the first read. The client's next blocking
             // query passes that old index, and so returns the newer data.
             let is_enough = operations.len() == 1 && attempt >= READS_MAX;
             if let Some(outcome) = self.commit_plan(client, plan, is_enough).await? {
-                return Ok(outcome);
+                return Ok((outcome, reservation));
             }
         }
         Err(EnsembleError::Busy)
@@ -60,6 +63,7 @@ impl EnsembleClient {
         client: &Client,
         operations: &[Operation],
         is_stale: bool,
+        reservation: &mut MemoryReservation<'_>,
     ) -> Result<TxnPlan, EnsembleError> {
         // The ZooKeeper `sync` request is pipelined: the server queues the reads after it, so it
         // costs no extra round trip.
@@ -69,7 +73,9 @@ impl EnsembleClient {
         let plan = loop {
             match self.0.layout.plan_operations(operations, &read_set) {
                 Ok(plan) => break plan,
-                Err(reads) => self.perform_reads(client, reads, &mut read_set, &mut size).await?,
+                Err(reads) => {
+                    self.perform_reads(client, reads, &mut read_set, &mut size, reservation).await?
+                }
             }
         };
         if let Some(synced) = synced {
@@ -85,6 +91,7 @@ impl EnsembleClient {
         reads: Vec<RequiredRead>,
         read_set: &mut ReadSet,
         size: &mut usize,
+        reservation: &mut MemoryReservation<'_>,
     ) -> Result<(), EnsembleError> {
         let ask = |read: &RequiredRead| match read {
             RequiredRead::Node(path) => PendingRead::Node(client.get(path)),
@@ -101,14 +108,18 @@ impl EnsembleClient {
                 match (read, pending_read) {
                     (RequiredRead::Node(path), PendingRead::Node(future)) => {
                         let found = if_there(future.await)?;
-                        *size += found.as_ref().map_or(0, |(data, _)| data.len());
+                        let length = found.as_ref().map_or(0, |(data, _)| data.len());
+                        *size += length;
+                        reservation.add_value(length)?;
                         read_set.add_node(
                             path,
                             found.map(|(data, stat)| to_fetched_znode(data, &stat)),
                         );
                     }
                     (RequiredRead::Children(path), PendingRead::Children(future)) => {
-                        read_set.add_children(path, if_there(future.await)?.unwrap_or_default());
+                        let names = if_there(future.await)?.unwrap_or_default();
+                        reservation.add_names(&path, &names)?;
+                        read_set.add_children(path, names);
                     }
                     (_, PendingRead::Clock(future)) => read_set.add_clock(future.await?.mtime),
                     (
@@ -211,9 +222,10 @@ impl EnsembleClient {
                 Some(stat) => to_unsigned(stat.mzxid),
                 // The index of a missing key is derived from its parent directories.
                 None => {
-                    self.try_execute_operations(&client, std::slice::from_ref(operation), true)
-                        .await?
-                        .index
+                    let operations = std::slice::from_ref(operation);
+                    let (outcome, _) =
+                        self.try_execute_operations(&client, operations, true).await?;
+                    outcome.index
                 }
             };
             if index > params.index || tokio::time::timeout_at(until, change.next()).await.is_err()

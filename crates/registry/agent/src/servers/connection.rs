@@ -3,13 +3,15 @@
 //! After the [header](crate::rpc) and perhaps a TLS handshake, the server sends a random challenge,
 //! and the agent its [`Hello`]. Responses and requests then alternate, each as a length of 4 bytes
 //! and a message. The gossip key encrypts each message, and binds it to the previous one.
+//! A long HTTP body follows its response in parts, because each message is copied several times.
 
-use super::requests::{Hello, ServerRequest, ServerResponse};
+use super::requests::{BODY_PART_BYTES, Hello, ServerRequest, ServerResponse};
 use crate::config::RpcTlsConfig;
 use crate::options::AgentOptions;
 use crate::rpc::ServerTransport;
 use crate::settings::tls_options;
 use keyring::{Keyring, MessagePurpose};
+use minicbor::bytes::{ByteSlice, ByteVec};
 use minicbor::{Decode, Encode};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
@@ -38,7 +40,7 @@ enum Side {
 }
 
 impl ServerConnection {
-    pub(super) async fn send(&mut self, message: &impl Encode<()>) -> io::Result<()> {
+    async fn send(&mut self, message: &impl Encode<()>) -> io::Result<()> {
         let purpose = match self.side {
             Side::Agent => MessagePurpose::ToServer(&self.previous),
             Side::Server => MessagePurpose::FromServer(&self.previous),
@@ -77,9 +79,35 @@ impl ServerConnection {
         drop(self.stream.read_u8().await);
     }
 
+    pub(super) async fn respond(&mut self, response: &ServerResponse) -> io::Result<()> {
+        self.send(response).await?;
+        if let ServerResponse::Http { long_body, .. } = response {
+            for part in long_body.chunks(BODY_PART_BYTES) {
+                self.send(&<&ByteSlice>::from(part)).await?;
+            }
+        }
+        Ok(())
+    }
+
     pub(super) async fn call(&mut self, request: &ServerRequest) -> io::Result<ServerResponse> {
         self.send(request).await?;
-        self.receive(RESPONSE_MAX_BYTES).await
+        let mut response = self.receive(RESPONSE_MAX_BYTES).await?;
+        if let ServerResponse::Http { long_body_bytes, long_body, .. } = &mut response {
+            *long_body = self.receive_long_body(*long_body_bytes).await?.into();
+        }
+        Ok(response)
+    }
+
+    async fn receive_long_body(&mut self, length: usize) -> io::Result<Vec<u8>> {
+        if length > RESPONSE_MAX_BYTES as usize {
+            return Err(io::Error::other(format!("a body of {length} bytes is too long")));
+        }
+        let mut body = Vec::with_capacity(length);
+        while body.len() < length {
+            let part: ByteVec = self.receive(RESPONSE_MAX_BYTES).await?;
+            body.extend_from_slice(&part);
+        }
+        Ok(body)
     }
 }
 

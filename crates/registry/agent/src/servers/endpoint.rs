@@ -3,7 +3,6 @@
 use super::connection::{Caller, IDLE_MAX, REQUEST_MAX_BYTES, ServerAcceptor, ServerConnection};
 use super::member::EmbeddedMember;
 use super::requests::{ServerRequest, ServerResponse};
-use crate::datacenters::ForwardedResponse;
 use crate::ensemble::{EnsembleClient, EnsembleError};
 use crate::http_api::HttpApi;
 use crate::peer_requests::ForwardedHttpRequest;
@@ -84,7 +83,7 @@ impl ServerEndpoint {
                 response = self.handle(&request, caller) => response,
                 () = connection.closed(), if request.is_read() => return Ok(()),
             };
-            timeout(SEND_MAX, connection.send(&response)).await??;
+            timeout(SEND_MAX, connection.respond(&response)).await??;
         }
     }
 
@@ -116,7 +115,7 @@ impl ServerEndpoint {
             }
             ServerRequest::ForceLeave(name, token) => {
                 let done = self.0.http_api.force_leave_for_agent(name, token).await;
-                http_result(done.err().unwrap_or_else(|| ApiResponse::text(200, "")))
+                ServerResponse::http(done.err().unwrap_or_else(|| ApiResponse::text(200, "")))
             }
             ServerRequest::Describe => ServerResponse::json(&member.report()),
             ServerRequest::Join if caller.may_be_server => {
@@ -131,7 +130,7 @@ impl ServerEndpoint {
     async fn handle_http(&self, request: &ForwardedHttpRequest, caller: &Caller) -> ServerResponse {
         let request = match request.to_request() {
             Ok(request) => ApiRequest { origin: Some(&caller.name), ..request },
-            Err(response) => return http_result(response),
+            Err(response) => return ServerResponse::http(response),
         };
         let ensemble = &self.0.ensemble;
         // As in Consul, a server lists the voters that it knows even without a leader.
@@ -143,7 +142,7 @@ impl ServerEndpoint {
         if request.method == "GET" && response.status == 500 && !ensemble.is_connected() {
             return ServerResponse::Unavailable("the server has lost its quorum".to_owned());
         }
-        http_result(response)
+        ServerResponse::http(response)
     }
 }
 
@@ -169,11 +168,6 @@ fn repeatable(result: Result<impl Serialize, EnsembleError>) -> ServerResponse {
         Ok(value) => ServerResponse::json(&value),
         Err(error) => ServerResponse::Unavailable(error.to_string()),
     }
-}
-
-fn http_result(response: ApiResponse) -> ServerResponse {
-    let bytes = minicbor::to_vec(ForwardedResponse::new(response)).expect("memory never fails");
-    ServerResponse::Done(bytes.into())
 }
 
 const IO_TIMEOUT: Duration = Duration::from_secs(10);

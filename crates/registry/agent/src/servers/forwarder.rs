@@ -10,7 +10,6 @@ use super::connection::ServerDialer;
 use super::requests::{ServerRequest, ServerResponse};
 use crate::acl_passes::AclPasses;
 use crate::cluster_view::{ClusterWatch, KnownServer};
-use crate::datacenters::ForwardedResponse;
 use crate::host::GossipHost;
 use crate::options::AgentOptions;
 use crate::peer_requests::ForwardedHttpRequest;
@@ -137,8 +136,7 @@ impl Forwarder {
         request: &ServerRequest,
         within: Duration,
     ) -> Result<T, ForwardError> {
-        let result = self.call(request, within).await?;
-        ServerResponse::Done(result.into()).into_json().map_err(ForwardError::Failed)
+        self.call(request, within).await?.into_json().map_err(ForwardError::Failed)
     }
 
     /// Tries the servers in turn, each for at most `within`. A client's write goes to the next server
@@ -147,7 +145,7 @@ impl Forwarder {
         &self,
         request: &ServerRequest,
         within: Duration,
-    ) -> Result<Vec<u8>, ForwardError> {
+    ) -> Result<ServerResponse, ForwardError> {
         let view = Arc::clone(&self.0.cluster.borrow());
         let is_alive: Vec<bool> = view.servers.iter().map(|server| server.is_alive).collect();
         let order = self.lock_rotation().order(&is_alive);
@@ -172,9 +170,9 @@ impl Forwarder {
                 self.0.dialer.release(server.address, connection);
             }
             match response {
-                Ok(ServerResponse::Done(result)) => {
+                Ok(result @ (ServerResponse::Done(_) | ServerResponse::Http { .. })) => {
                     self.lock_rotation().prefer(position);
-                    return Ok(result.into());
+                    return Ok(result);
                 }
                 Ok(ServerResponse::Unavailable(why)) => {
                     failure = ForwardError::NoQuorum(format!("the server {}: {why}", server.name));
@@ -224,12 +222,9 @@ impl ForwardError {
     }
 }
 
-fn to_api_response(result: Result<Vec<u8>, ForwardError>) -> ApiResponse {
-    match result.map(|bytes| minicbor::decode::<ForwardedResponse>(&bytes)) {
-        Ok(Ok(response)) => response.into_answer(),
-        Ok(Err(error)) => {
-            ApiResponse::text(500, &format!("a server's response is malformed: {error}"))
-        }
+fn to_api_response(result: Result<ServerResponse, ForwardError>) -> ApiResponse {
+    match result {
+        Ok(response) => response.into_http(),
         Err(error) => ApiResponse::text(500, &error.to_string()),
     }
 }

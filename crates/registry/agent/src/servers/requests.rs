@@ -1,6 +1,9 @@
 //! The requests that a server answers for other agents.
 
+use crate::datacenters::ForwardedResponse;
 use crate::peer_requests::ForwardedHttpRequest;
+use bytes::Bytes;
+use consul::ApiResponse;
 use four_letter_words::MemberStatus;
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
@@ -21,7 +24,7 @@ pub(super) struct Hello {
 /// Results are JSON, unless a request says otherwise.
 #[derive(Clone, Debug, Encode, Decode)]
 pub(super) enum ServerRequest {
-    /// Handles a client's request. The result is a `ForwardedResponse`.
+    /// Handles a client's request. The result is a [`ServerResponse::Http`].
     #[n(0)]
     Http(#[n(0)] ForwardedHttpRequest),
     /// Says that the agent runs, with its own `session_grace`. Returns the time until the next one.
@@ -62,6 +65,18 @@ pub(super) enum ServerResponse {
     Unavailable(#[n(0)] String),
     #[n(2)]
     Failed(#[n(0)] String),
+    /// The response for a client.
+    #[n(3)]
+    Http {
+        #[n(0)]
+        response: ForwardedResponse,
+        /// The length of `long_body`.
+        #[n(1)]
+        long_body_bytes: usize,
+        /// The response's body if it is long. It follows in further messages.
+        #[cbor(skip)]
+        long_body: Bytes,
+    },
 }
 
 /// What a server says about itself.
@@ -97,12 +112,36 @@ impl ServerResponse {
         ServerResponse::Done(serde_json::to_vec(result).expect("all keys are texts").into())
     }
 
+    pub(super) fn http(mut response: ApiResponse) -> ServerResponse {
+        let mut long_body = Bytes::new();
+        if response.body.len() > BODY_PART_BYTES {
+            long_body = std::mem::take(&mut response.body);
+        }
+        let response = ForwardedResponse::new(response);
+        ServerResponse::Http { response, long_body_bytes: long_body.len(), long_body }
+    }
+
+    /// The response for a client, or an error in its place.
+    pub(super) fn into_http(self) -> ApiResponse {
+        let ServerResponse::Http { response, long_body, .. } = self else {
+            return ApiResponse::text(500, MALFORMED);
+        };
+        let response = response.into_answer();
+        if long_body.is_empty() { response } else { ApiResponse { body: long_body, ..response } }
+    }
+
     /// The result, or the reason why there is none.
     pub(super) fn into_json<T: DeserializeOwned>(self) -> Result<T, String> {
         match self {
-            ServerResponse::Done(bytes) => serde_json::from_slice(&bytes)
-                .map_err(|error| format!("a server's response is malformed: {error}")),
+            ServerResponse::Done(bytes) => {
+                serde_json::from_slice(&bytes).map_err(|error| format!("{MALFORMED}: {error}"))
+            }
             ServerResponse::Unavailable(why) | ServerResponse::Failed(why) => Err(why),
+            ServerResponse::Http { .. } => Err(MALFORMED.to_owned()),
         }
     }
 }
+
+/// The most of a body that one message carries.
+pub(super) const BODY_PART_BYTES: usize = 64 << 10;
+const MALFORMED: &str = "a server's response is malformed";

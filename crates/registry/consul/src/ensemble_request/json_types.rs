@@ -1,9 +1,9 @@
 //! The JSON of keys and sessions. Fields and their order are Consul's.
 
 use crate::kv::{KeyValueEntry, SessionRecord};
-use base64::Engine;
+use base64::display::Base64Display;
 use base64::engine::general_purpose::STANDARD;
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 /// A key.
 #[derive(Clone, Debug, Serialize)]
@@ -12,8 +12,8 @@ pub(super) struct KeyJson<'a> {
     lock_index: u64,
     key: &'a str,
     flags: u64,
-    /// The value in base64, or null if it is empty.
-    value: Option<String>,
+    #[serde(serialize_with = "serialize_value")]
+    value: &'a [u8],
     #[serde(skip_serializing_if = "str::is_empty")]
     session: &'a str,
     create_index: u64,
@@ -26,13 +26,33 @@ impl<'a> From<&'a KeyValueEntry> for KeyJson<'a> {
             lock_index: entry.locks,
             key: &entry.key,
             flags: entry.flags,
-            value: (!entry.value.is_empty()).then(|| STANDARD.encode(&entry.value)),
+            value: &entry.value,
             session: &entry.session,
             create_index: entry.created,
             modify_index: entry.modified,
         }
     }
 }
+
+/// Writes Base64 without a copy of the value, or null if the value is empty.
+fn serialize_value<S: Serializer>(value: &&[u8], serializer: S) -> Result<S::Ok, S::Error> {
+    if value.is_empty() {
+        return serializer.serialize_none();
+    }
+    serializer.collect_str(&Base64Display::new(value, &STANDARD))
+}
+
+/// The length of these keys in JSON, or a little more. It is too short if many characters of their
+/// names need an escape.
+pub(super) fn estimate_json_length(entries: &[KeyValueEntry]) -> usize {
+    let length = |entry: &KeyValueEntry| {
+        KEY_FIELDS_BYTES + entry.key.len() + entry.session.len() + entry.value.len() / 3 * 4
+    };
+    entries.iter().map(length).sum()
+}
+
+/// The names of a key's fields, their numbers, and the indentation of `?pretty`.
+const KEY_FIELDS_BYTES: usize = 250;
 
 /// A session.
 #[derive(Clone, Debug, Serialize)]

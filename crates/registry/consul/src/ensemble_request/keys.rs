@@ -119,7 +119,10 @@ impl EnsembleRequest {
             ResponseFormat::Entries if outcome.entries.is_empty() => missing(),
             ResponseFormat::Entries => {
                 let shapes: Vec<KeyJson<'_>> = outcome.entries.iter().map(KeyJson::from).collect();
-                with_index_headers(self.json_response(200, &shapes), outcome.index)
+                with_index_headers(
+                    self.keys_response(200, &shapes, &outcome.entries),
+                    outcome.index,
+                )
             }
             ResponseFormat::Value => match outcome.entries.first() {
                 Some(entry) => {

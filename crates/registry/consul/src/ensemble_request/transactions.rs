@@ -138,7 +138,7 @@ impl EnsembleRequest {
             }
         };
         let status = if response_json.errors.is_some() { CONFLICT } else { 200 };
-        with_leader_headers(self.json_response(status, &response_json))
+        with_leader_headers(self.keys_response(status, &response_json, &outcome.entries))
     }
 }
 

@@ -160,20 +160,36 @@ pub fn has_little_memory() -> bool {
     SystemMemoryLimit::read().bytes < LITTLE_MEMORY
 }
 
-/// The memory that a temporary copy of a tree may take, in bytes: half of the machine's free
-/// memory, or less if the process would come within a tenth of its limit.
+/// The memory that a temporary copy of a tree may take, in bytes.
 pub(crate) fn memory_for_tree_copy() -> usize {
+    allocator::release_free_memory();
+    spare_memory(90)
+}
+
+/// Whether the process may take this many more bytes for a short time. This can take milliseconds.
+#[must_use]
+pub fn has_spare_memory(bytes: usize) -> bool {
+    if bytes <= spare_memory(SPARE_PERCENT) {
+        return true;
+    }
+    allocator::release_free_memory();
+    bytes <= spare_memory(SPARE_PERCENT)
+}
+
+/// Half of the machine's free memory, or less if the process would exceed this share of its limit.
+fn spare_memory(percent: usize) -> usize {
     let free = platform::machine_memory().and_then(|it| usize::try_from(it.available).ok());
     let limit = SystemMemoryLimit::read();
-    allocator::release_free_memory();
     let left = limit.bytes.saturating_sub(limit.other_charges().bytes());
-    let room = (left / 10 * 9).saturating_sub(limit.process_size().charged);
+    let room = percent_of(left, percent).saturating_sub(limit.process_size().charged);
     free.map_or(room, |bytes| room.min(bytes / 2))
 }
 
 /// The limit on a system that reports no limit and no memory size.
 const FALLBACK: SystemMemoryLimit =
     SystemMemoryLimit { bytes: 8 << 30, source: "default", scope: LimitScope::Resident };
+/// See [`has_spare_memory`]. It is well below the shares at which a member stops growing or restarts.
+const SPARE_PERCENT: usize = 80;
 /// See [`has_little_memory`].
 const LITTLE_MEMORY: usize = 2 << 30;
 /// About what an idle server needs.

@@ -142,6 +142,7 @@ impl AgentFlags {
         options.keys = self.keyring(&options, &mut warnings)?;
         options.login = ensemble_credentials(&options.config)?;
         options.member_runner = Some(Arc::new(InProcessRunner));
+        options.has_spare_memory = server::has_spare_memory;
         warnings.extend(options.warnings().into_iter().map(str::to_owned));
         Ok((options, warnings))
     }

@@ -60,6 +60,9 @@ impl LogFlags {
 
 /// Runs an agent until a signal or a client stops it.
 pub(super) fn serve(flags: &AgentFlags, log: &LogFlags) -> ExitCode {
+    if server::has_little_memory() {
+        allocator::use_one_arena();
+    }
     let loaded = flags.consul_sources().and_then(|sources| {
         let (options, warnings) = flags.load_options(&sources)?;
         if let Some(properties) = &options.login.properties {

@@ -5,6 +5,8 @@ mod cluster_access;
 mod configuration;
 mod dev;
 mod failures;
+#[cfg(target_os = "linux")]
+mod memory;
 mod moves;
 mod servers;
 mod startup;
@@ -76,8 +78,11 @@ impl Agent {
     }
 
     fn start_with(&mut self, flags: &[&str]) {
-        let mut command = command(&["agent", "-config-dir", "conf"]);
-        command.args(flags).env("TMPDIR", self.dir.path());
+        self.spawn(command(&["agent", "-config-dir", "conf"]).args(flags));
+    }
+
+    fn spawn(&mut self, command: &mut std::process::Command) {
+        command.env("TMPDIR", self.dir.path());
         command.current_dir(self.dir.path()).stderr(File::create(self.path("log")).unwrap());
         self.child = Some(command.spawn().unwrap());
         self.logs(" ready ");

@@ -8,7 +8,7 @@ use serde_json::Value;
 use std::time::{Duration, Instant};
 use test_env::free_port;
 
-const KEY: &str = "encrypt = \"AAECAwQFBgcICQoLDA0ODw==\"\n";
+pub(super) const KEY: &str = "encrypt = \"AAECAwQFBgcICQoLDA0ODw==\"\n";
 const DENY: &str = "acl { enabled = true, default_policy = \"deny\" }\n";
 const ROOT: &str = "acl { tokens { initial_management = \"root\" } }\n";
 const TLS: &str = r#"tls { defaults { ca_file = "ca.pem", cert_file = "own.pem", key_file = "own.key"
