@@ -2,6 +2,8 @@
 //! bytes.
 
 use crate::{Applied, Ensemble, Link, Load, RECENT};
+use bincode::config::legacy;
+use bincode::serde::{decode_from_slice, encode_to_vec};
 use bytes::Bytes;
 use omnipaxos::messages::Message;
 use omnipaxos::storage::{Entry, NoSnapshot};
@@ -85,7 +87,9 @@ impl Members {
                 for packet in member.inbox.drain(..) {
                     let message = match packet {
                         Packet::Struct(message) => message,
-                        Packet::Bytes(bytes) => bincode::deserialize(&bytes).expect("good bytes"),
+                        Packet::Bytes(bytes) => {
+                            decode_from_slice(&bytes, legacy()).expect("good bytes").0
+                        }
                     };
                     member.node.handle_incoming(message);
                 }
@@ -100,7 +104,7 @@ impl Members {
                     self.members[to].inbox.push(match self.link {
                         Link::Structs => Packet::Struct(message),
                         Link::Bytes => {
-                            Packet::Bytes(bincode::serialize(&message).expect("in memory"))
+                            Packet::Bytes(encode_to_vec(&message, legacy()).expect("in memory"))
                         }
                     });
                 }

@@ -3,34 +3,45 @@
 
 use crate::{Applied, Ensemble, Load, RECENT};
 use bytes::Bytes;
-use openraft::error::{InstallSnapshotError, RPCError, RaftError};
+use futures_util::{Stream, TryStreamExt};
+use openraft::async_runtime::WatchReceiver;
+use openraft::errors::{RPCError, ReplicationClosed, StreamingError};
 use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse,
-    VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse,
 };
-use openraft::storage::{LogFlushed, RaftLogStorage, RaftStateMachine};
+use openraft::storage::{EntryResponder, IOFlushed, RaftLogStorage, RaftStateMachine};
+use openraft::type_config::alias::{
+    EntryOf, LogIdOf, SnapshotMetaOf, SnapshotOf, StoredMembershipOf, VoteOf,
+};
 use openraft::{
-    BasicNode, Config, Entry, EntryPayload, LogId, LogState, Raft, RaftLogReader, RaftNetwork,
-    RaftNetworkFactory, RaftSnapshotBuilder, Snapshot, SnapshotMeta, SnapshotPolicy, StorageError,
-    StoredMembership, Vote,
+    BasicNode, Config, EntryPayload, LogState, Raft, RaftLogReader, RaftNetworkFactory,
+    RaftNetworkV2, RaftSnapshotBuilder, SnapshotPolicy, StoredMembership,
 };
 use std::collections::{BTreeMap, VecDeque};
-use std::fmt::Debug;
-use std::io::Cursor;
+use std::fmt::{self, Debug};
+use std::io;
 use std::ops::{Bound, RangeBounds};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::runtime::{Builder, Runtime};
 
 openraft::declare_raft_types!(
     /// Requests are items, and responses are empty.
-    pub(crate) Types: D = Bytes, R = ()
+    pub(crate) Types: D = Item, R = ()
 );
 
-type Failed = StorageError<u64>;
-type Handles = Arc<Mutex<BTreeMap<u64, Raft<Types>>>>;
-type Called<T, E = openraft::error::Infallible> =
-    Result<T, RPCError<u64, BasicNode, RaftError<u64, E>>>;
+type Handle = Raft<Types, State>;
+type Handles = Arc<Mutex<BTreeMap<u64, Handle>>>;
+
+/// The library requires that a request can be displayed.
+#[derive(Clone, Debug)]
+pub(crate) struct Item(Bytes);
+
+impl fmt::Display for Item {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} bytes", self.0.len())
+    }
+}
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
@@ -39,10 +50,10 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// An in-memory log that drops its oldest entries.
 #[derive(Default)]
 struct Log {
-    vote: Option<Vote<u64>>,
+    vote: Option<VoteOf<Types>>,
     /// The index of the first retained entry.
     first: u64,
-    entries: VecDeque<Entry<Types>>,
+    entries: VecDeque<EntryOf<Types>>,
 }
 
 #[derive(Clone, Default)]
@@ -52,7 +63,7 @@ impl RaftLogReader<Types> for Store {
     async fn try_get_log_entries<R: RangeBounds<u64> + Clone + Debug + Send>(
         &mut self,
         range: R,
-    ) -> Result<Vec<Entry<Types>>, Failed> {
+    ) -> io::Result<Vec<EntryOf<Types>>> {
         let log = lock(&self.0);
         let end = log.first + log.entries.len() as u64;
         let from = match range.start_bound() {
@@ -69,12 +80,16 @@ impl RaftLogReader<Types> for Store {
         let range = (from - log.first) as usize..(to.max(from) - log.first) as usize;
         Ok(log.entries.range(range).cloned().collect())
     }
+
+    async fn read_vote(&mut self) -> io::Result<Option<VoteOf<Types>>> {
+        Ok(lock(&self.0).vote)
+    }
 }
 
 impl RaftLogStorage<Types> for Store {
     type LogReader = Store;
 
-    async fn get_log_state(&mut self) -> Result<LogState<Types>, Failed> {
+    async fn get_log_state(&mut self) -> io::Result<LogState<Types>> {
         let last_log_id = lock(&self.0).entries.back().map(|entry| entry.log_id);
         Ok(LogState { last_purged_log_id: None, last_log_id })
     }
@@ -83,18 +98,14 @@ impl RaftLogStorage<Types> for Store {
         self.clone()
     }
 
-    async fn save_vote(&mut self, vote: &Vote<u64>) -> Result<(), Failed> {
+    async fn save_vote(&mut self, vote: &VoteOf<Types>) -> io::Result<()> {
         lock(&self.0).vote = Some(*vote);
         Ok(())
     }
 
-    async fn read_vote(&mut self) -> Result<Option<Vote<u64>>, Failed> {
-        Ok(lock(&self.0).vote)
-    }
-
-    async fn append<I>(&mut self, entries: I, flushed: LogFlushed<Types>) -> Result<(), Failed>
+    async fn append<I>(&mut self, entries: I, flushed: IOFlushed<Types>) -> io::Result<()>
     where
-        I: IntoIterator<Item = Entry<Types>> + Send,
+        I: IntoIterator<Item = EntryOf<Types>> + Send,
         I::IntoIter: Send,
     {
         let mut log = lock(&self.0);
@@ -104,18 +115,18 @@ impl RaftLogStorage<Types> for Store {
             log.first += 1;
         }
         drop(log);
-        flushed.log_io_completed(Ok(()));
+        flushed.io_completed(Ok(()));
         Ok(())
     }
 
-    async fn truncate(&mut self, from: LogId<u64>) -> Result<(), Failed> {
+    async fn truncate_after(&mut self, last: Option<LogIdOf<Types>>) -> io::Result<()> {
         let mut log = lock(&self.0);
-        let kept = from.index.saturating_sub(log.first) as usize;
+        let kept = last.map_or(0, |last| last.index + 1).saturating_sub(log.first) as usize;
         log.entries.truncate(kept);
         Ok(())
     }
 
-    async fn purge(&mut self, _upto: LogId<u64>) -> Result<(), Failed> {
+    async fn purge(&mut self, _upto: LogIdOf<Types>) -> io::Result<()> {
         Ok(())
     }
 }
@@ -124,63 +135,61 @@ impl RaftLogStorage<Types> for Store {
 #[derive(Clone, Default)]
 struct State {
     applied: Arc<Mutex<Applied>>,
-    last: Option<LogId<u64>>,
-    members: StoredMembership<u64, BasicNode>,
+    last: Option<LogIdOf<Types>>,
+    members: StoredMembershipOf<Types>,
 }
 
 impl RaftStateMachine<Types> for State {
+    type SnapshotData = ();
     type SnapshotBuilder = State;
 
     async fn applied_state(
         &mut self,
-    ) -> Result<(Option<LogId<u64>>, StoredMembership<u64, BasicNode>), Failed> {
+    ) -> io::Result<(Option<LogIdOf<Types>>, StoredMembershipOf<Types>)> {
         Ok((self.last, self.members.clone()))
     }
 
-    async fn apply<I>(&mut self, entries: I) -> Result<Vec<()>, Failed>
+    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
     where
-        I: IntoIterator<Item = Entry<Types>> + Send,
-        I::IntoIter: Send,
+        S: Stream<Item = io::Result<EntryResponder<Types>>> + Unpin + Send,
     {
-        let mut applied = lock(&self.applied);
-        let mut answers = Vec::new();
-        for entry in entries {
+        while let Some((entry, responder)) = entries.try_next().await? {
             self.last = Some(entry.log_id);
             match entry.payload {
                 EntryPayload::Blank => {}
-                EntryPayload::Normal(item) => applied.apply(&item),
+                EntryPayload::Normal(item) => lock(&self.applied).apply(&item.0),
                 EntryPayload::Membership(members) => {
                     self.members = StoredMembership::new(self.last, members);
                 }
             }
-            answers.push(());
+            if let Some(responder) = responder {
+                responder.send(());
+            }
         }
-        Ok(answers)
+        Ok(())
     }
 
     async fn get_snapshot_builder(&mut self) -> State {
         self.clone()
     }
 
-    async fn begin_receiving_snapshot(&mut self) -> Result<Box<Cursor<Vec<u8>>>, Failed> {
-        unreachable!("no member falls behind")
-    }
-
     async fn install_snapshot(
         &mut self,
-        _meta: &SnapshotMeta<u64, BasicNode>,
-        _snapshot: Box<Cursor<Vec<u8>>>,
-    ) -> Result<(), Failed> {
+        _meta: &SnapshotMetaOf<Types>,
+        _snapshot: (),
+    ) -> io::Result<()> {
         unreachable!("no member falls behind")
     }
 
-    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<Types>>, Failed> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<SnapshotOf<Types, ()>>> {
         Ok(None)
     }
 }
 
 impl RaftSnapshotBuilder<Types> for State {
-    async fn build_snapshot(&mut self) -> Result<Snapshot<Types>, Failed> {
+    type SnapshotData = ();
+
+    async fn build_snapshot(&mut self) -> io::Result<SnapshotOf<Types, ()>> {
         unreachable!("the policy is never")
     }
 }
@@ -199,38 +208,42 @@ impl RaftNetworkFactory<Types> for Network {
 struct Link {
     handles: Handles,
     target: u64,
-    handle: Option<Raft<Types>>,
+    handle: Option<Handle>,
 }
 
 impl Link {
-    fn handle(&mut self) -> &Raft<Types> {
+    fn handle(&mut self) -> &Handle {
         let Link { handles, target, handle } = self;
         handle.get_or_insert_with(|| lock(handles)[target].clone())
     }
 }
 
-impl RaftNetwork<Types> for Link {
+impl RaftNetworkV2<Types> for Link {
+    type SnapshotData = ();
+
     async fn append_entries(
         &mut self,
         request: AppendEntriesRequest<Types>,
         _option: RPCOption,
-    ) -> Called<AppendEntriesResponse<u64>> {
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
         Ok(self.handle().append_entries(request).await.expect("no member fails"))
     }
 
-    async fn install_snapshot(
+    async fn full_snapshot(
         &mut self,
-        _request: InstallSnapshotRequest<Types>,
+        _vote: VoteOf<Types>,
+        _snapshot: SnapshotOf<Types, ()>,
+        _cancel: impl Future<Output = ReplicationClosed> + Send + 'static,
         _option: RPCOption,
-    ) -> Called<InstallSnapshotResponse<u64>, InstallSnapshotError> {
+    ) -> Result<SnapshotResponse<Types>, StreamingError<Types>> {
         unreachable!("no member falls behind")
     }
 
     async fn vote(
         &mut self,
-        request: VoteRequest<u64>,
+        request: VoteRequest<Types>,
         _option: RPCOption,
-    ) -> Called<VoteResponse<u64>> {
+    ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         Ok(self.handle().vote(request).await.expect("no member fails"))
     }
 }
@@ -238,7 +251,7 @@ impl RaftNetwork<Types> for Link {
 /// An ensemble of three members.
 pub(crate) struct Members {
     runtime: Runtime,
-    leader: Raft<Types>,
+    leader: Handle,
     handles: Handles,
     applied: Vec<Arc<Mutex<Applied>>>,
 }
@@ -268,7 +281,7 @@ impl Members {
             let members = IDS.map(|id| (id, BasicNode::default()));
             leader.initialize(BTreeMap::from(members)).await.expect("they are new");
             leader.wait(None).current_leader(IDS[0], "elected").await.expect("it is");
-            leader.client_write(Bytes::new()).await.expect("it leads");
+            leader.client_write(Item(Bytes::new())).await.expect("it leads");
             leader
         });
         applied.iter().for_each(|applied| *lock(applied) = Applied::default());
@@ -282,8 +295,8 @@ impl Members {
 
     /// Waits until all members have applied the leader's log.
     fn run_until_idle(&self) {
-        let last = self.leader.metrics().borrow().last_log_index;
-        let handles: Vec<Raft<Types>> = lock(&self.handles).values().cloned().collect();
+        let last = self.leader.metrics().borrow_watched().last_log_index;
+        let handles: Vec<Handle> = lock(&self.handles).values().cloned().collect();
         self.runtime.block_on(async {
             for raft in handles {
                 raft.wait(None).applied_index_at_least(last, "applied").await.expect("it will");
@@ -302,7 +315,7 @@ impl Ensemble for Members {
                 tokio::spawn(async move {
                     loop {
                         let Some(item) = lock(&items).pop_front() else { return };
-                        leader.client_write(item).await.expect("it leads");
+                        leader.client_write(Item(item)).await.expect("it leads");
                     }
                 })
             };
