@@ -6,6 +6,9 @@ runs:
     - uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none
+    - uses: actions/setup-node@v6
+      with:
+        node-version: 26
     - shell: bash
       # The clone belongs to the runner's user, and the container runs as root.
       run: |

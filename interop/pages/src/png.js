@@ -1,6 +1,6 @@
 // Reads PNG files, and writes their chunks.
 
-import { gzipSync } from "node:zlib";
+import { crc32 } from "node:zlib";
 import { requireTool } from "./script.js";
 
 /** @typedef {{ width: number, height: number, data: Buffer }} Image `data` is RGBA. */
@@ -20,7 +20,5 @@ export function integers(...values) {
 /** @type {(type: string, ...fields: Buffer[]) => Buffer} */
 export function chunk(type, ...fields) {
   const body = Buffer.concat([Buffer.from(type), ...fields]);
-  // Node 18 has no function for CRC-32, but gzip's trailer has it, in the opposite byte order.
-  const checksum = gzipSync(body).subarray(-8, -4).reverse();
-  return Buffer.concat([integers(body.length - type.length), body, checksum]);
+  return Buffer.concat([integers(body.length - type.length), body, integers(crc32(body))]);
 }

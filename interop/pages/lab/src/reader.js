@@ -4,15 +4,11 @@
 /** @import { Chapter } from "../../../../crates/tools/lab/pages/types.js" */
 /** @import { Lab } from "./harness.js" */
 import assert from "node:assert/strict";
-import { readFile } from "node:fs/promises";
+import { formatLink, parseLink } from "../../../../crates/tools/lab/pages/run/link.js";
+import { sandboxScript } from "../../../../crates/tools/lab/pages/run/script.js";
 import { collectProblems, findViolations } from "../../src/chromium.js";
 import { report } from "../../src/script.js";
 import { findHiddenHighlights } from "./highlights.js";
-
-/** @type {typeof import("../../../../crates/tools/lab/pages/run/link.js")} */
-const { formatLink, parseLink } = await importFromPage("run/link.js");
-/** @type {typeof import("../../../../crates/tools/lab/pages/run/script.js")} */
-const { sandboxScript } = await importFromPage("run/script.js");
 
 export { formatLink, sandboxScript };
 
@@ -211,14 +207,4 @@ export async function runTests(lab, tests) {
       for (const problem of reader.problems.splice(0)) console.log(problem);
     }
   });
-}
-
-/**
- * Imports a module of the page that has no imports. Node 18 would read the file as CommonJS, because
- * no package.json is above it.
- * @param {string} name
- */
-async function importFromPage(name) {
-  const file = new URL(`../../../../crates/tools/lab/pages/${name}`, import.meta.url);
-  return import(`data:text/javascript;base64,${await readFile(file, "base64")}`);
 }
