@@ -11,7 +11,7 @@ jobs:
     # Each run installs the prerequisites and builds the workspace without a cache.
     timeout-minutes: 150
     container:
-      image: rust:1.95-bookworm
+      image: rust:1.100-bookworm
       # The tests create network namespaces and mount file systems.
       options: --privileged --init
     steps:
@@ -26,6 +26,6 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
-      - run: rustup toolchain install 1.95 --profile minimal
-      - run: cargo +1.95 build --locked --package quorate
+      - run: rustup toolchain install 1.100 --profile minimal
+      - run: cargo +1.100 build --locked --package quorate
       - run: .ci/smoke target/debug/quorate

@@ -185,7 +185,7 @@ impl Progress {
             ReplicationState::Probe { paused } => {
                 *paused = true;
                 self.probes += 1;
-                self.probed = self.probed.or(Some((last, bytes)).filter(|_| last >= self.next));
+                self.probed = self.probed.or((last >= self.next).then_some((last, bytes)));
             }
             ReplicationState::Replicate if !self.is_restoring => {
                 self.next = last + 1;

@@ -38,7 +38,7 @@ impl IdleTokenState {
     /// Records a new packet.
     pub(crate) fn record_packet(&mut self, packet: &DataPacket) {
         self.is_lone = packet.kind == DataPacketKind::Lone;
-        self.holder = Some(packet.sender).filter(|_| self.is_lone);
+        self.holder = self.is_lone.then_some(packet.sender);
     }
 
     /// Records a visit of the token. Returns whether another member has requested the token.

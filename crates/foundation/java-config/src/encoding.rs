@@ -70,7 +70,7 @@ pub fn decode(bytes: &[u8]) -> Result<DecodedText, InvalidUtf16> {
         let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
         return Ok(DecodedText::OfBytes(bytes.iter().map(|&byte| char::from(byte)).collect()));
     };
-    let units = rest.chunks_exact(2).map(|pair| order([pair[0], pair[1]]));
+    let units = rest.as_chunks::<2>().0.iter().copied().map(order);
     match char::decode_utf16(units).collect::<Result<String, _>>() {
         Ok(text) if rest.len().is_multiple_of(2) => Ok(DecodedText::Certain(text)),
         Ok(_) | Err(_) => Err(InvalidUtf16),
@@ -137,7 +137,7 @@ mod tests {
     use proptest::prelude::*;
 
     fn utf_16(text: &str, order: fn(u16) -> [u8; 2], mark: bool) -> Vec<u8> {
-        let mark = Some('\u{feff}').filter(|_| mark);
+        let mark = mark.then_some('\u{feff}');
         let text: String = mark.into_iter().chain(text.chars()).collect();
         text.encode_utf16().flat_map(order).collect()
     }

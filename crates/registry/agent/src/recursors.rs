@@ -51,7 +51,7 @@ impl Recursors {
     /// the code SERVFAIL.
     pub(crate) async fn resolve(&self, by: Transport, query: &[u8], mut local: Vec<u8>) -> Vec<u8> {
         self.query_in_order(by, query).await.unwrap_or_else(|| {
-            local[3] = local[3] & !0xf | RCODE::ServerFailure as u8;
+            local[3] = local[3] & !0xf | u16::from(RCODE::ServerFailure) as u8;
             local
         })
     }

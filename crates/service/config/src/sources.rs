@@ -91,7 +91,7 @@ impl ConfigSources {
         self.files.push(SourceLayer { entries, names: KeyLookupMode::File });
         // Do not report missing keys after a parse error, because the keys may be in the part that
         // could not be parsed.
-        self.file_name = Some(source).filter(|_| read.errors.is_empty());
+        self.file_name = read.errors.is_empty().then_some(source);
         self.errors.extend(read.errors);
         self.static_file = Some(PathBuf::from(name));
         self

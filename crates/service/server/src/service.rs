@@ -185,7 +185,7 @@ impl SharedServerState {
         let Some(port) = self.ports.first().filter(|port| port.tls_mode != TlsMode::Tls) else {
             return;
         };
-        let host = Some(address.host.clone()).filter(|_| !address.is_wildcard());
+        let host = (!address.is_wildcard()).then_some(address.host.clone());
         let mut listen = self.settings.config.listen.clone();
         listen.address = host;
         listen.port = address.port;

@@ -106,12 +106,12 @@ impl PartialNodeDigest {
 fn stat_bytes(stat: &StatPersisted) -> [u8; STAT_SIZE] {
     let mut bytes = [0; STAT_SIZE];
     let longs = [stat.czxid, stat.mzxid, stat.pzxid, stat.ctime, stat.mtime];
-    for (at, long) in bytes.chunks_exact_mut(8).zip(longs) {
-        at.copy_from_slice(&long.to_be_bytes());
+    for (at, long) in bytes.as_chunks_mut::<8>().0.iter_mut().zip(longs) {
+        *at = long.to_be_bytes();
     }
     let ints = [stat.version, stat.cversion, stat.aversion];
-    for (at, int) in bytes[40..52].chunks_exact_mut(4).zip(ints) {
-        at.copy_from_slice(&int.to_be_bytes());
+    for (at, int) in bytes[40..52].as_chunks_mut::<4>().0.iter_mut().zip(ints) {
+        *at = int.to_be_bytes();
     }
     bytes[52..].copy_from_slice(&stat.ephemeral_owner.to_be_bytes());
     bytes

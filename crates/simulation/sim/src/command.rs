@@ -138,7 +138,6 @@ impl SimulatorVisitor for SeedRunner<'_> {
 
 impl Arguments {
     /// Runs the command. `default` is the simulation to run if the command line names none.
-    #[must_use]
     pub fn run(&self, default: SimulationKind) -> ExitCode {
         match self.simulate(self.what.unwrap_or(default)) {
             Ok(true) => ExitCode::SUCCESS,

@@ -338,7 +338,7 @@ pub async fn run_teller(number: u64, servers: &str, postgres: &str, mariadb: &st
     let setup = Coordinator::with(client).database(&bank).database(&branch);
     let coordinator = setup.sweep_every(Some(Duration::from_secs(1))).start().await?;
     let mut rng = Rng::new(number);
-    for count in 0.. {
+    for count in 0..u64::MAX {
         let name = format!("{number}-{count}");
         println!("{name} begins");
         let (from, to) = (rng.below(ACCOUNTS as u64), rng.below(ACCOUNTS as u64));

@@ -34,8 +34,10 @@ pub fn quorate_binary() -> Result<PathBuf> {
         return Ok(PathBuf::from(path));
     }
     let caller = env::current_exe()?;
-    // Cargo puts programs into the profile's directory, and tests into `deps` below it.
-    let profile = caller.ancestors().skip(1).find(|directory| !directory.ends_with("deps"));
+    // Cargo puts programs into the profile's directory, and tests into `build/PACKAGE/HASH/out`
+    // below it.
+    let is_test = caller.parent().is_some_and(|directory| directory.ends_with("out"));
+    let profile = caller.ancestors().nth(if is_test { 5 } else { 1 });
     let path = profile.context("the caller is in no directory")?.join("quorate");
     ensure!(
         path.exists(),

@@ -91,7 +91,7 @@ fn server_test_binary() -> Result<String> {
     let messages = String::from_utf8_lossy(&output.stdout).into_owned();
     let programs = messages.split("\"executable\":\"").skip(1);
     let mut programs = programs.filter_map(|rest| rest.split('"').next());
-    let found = programs.find(|path| path.contains("/deps/server-"));
+    let found = programs.find(|path| path.contains("/out/server-"));
     Ok(found.context("the server has no tests")?.to_owned())
 }
 

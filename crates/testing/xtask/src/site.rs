@@ -39,7 +39,8 @@ pub(crate) fn run(flags: &[&str]) -> Result<()> {
 fn build_laboratory(site: &Path) -> Result<()> {
     let mut cargo = project_files::command("cargo");
     cargo.args(["rustc", "--quiet", "--locked", "--package=lab", "--crate-type=cdylib"]);
-    cargo.args(["--profile=site", "--target", TARGET]);
+    // The compiler from `.ci/install` is older than `rust-version`.
+    cargo.args(["--profile=site", "--ignore-rust-version", "--target", TARGET]);
     cargo.env("RUSTC", wasm_compiler()?);
     ensure!(cargo.status().context("starting cargo")?.success(), "the module does not compile");
 

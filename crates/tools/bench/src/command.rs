@@ -149,7 +149,6 @@ impl Arguments {
 
 /// Runs `quorate bench`. The exit code is 0 on success, and 1 if a measurement failed or no
 /// operation succeeded.
-#[must_use]
 pub fn run(arguments: &Arguments) -> ExitCode {
     // If this fails, `check_file_limit` reports a limit that is too low.
     let _ = platform::raise_file_limit();

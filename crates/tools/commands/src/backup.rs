@@ -51,13 +51,11 @@ use quorate_client::Client;
 use std::process::ExitCode;
 
 /// Runs `backup`; results go to stdout, errors and notices to stderr.
-#[must_use]
 pub fn back_up(arguments: &BackupArguments) -> ExitCode {
     create::run(arguments).map_or_else(crate::report_failure, |()| ExitCode::SUCCESS)
 }
 
 /// Runs `restore`; results go to stdout, errors and notices to stderr.
-#[must_use]
 pub fn restore(arguments: &RestoreArguments) -> ExitCode {
     restore::run(arguments).map_or_else(crate::report_failure, |()| ExitCode::SUCCESS)
 }

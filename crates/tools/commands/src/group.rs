@@ -43,7 +43,6 @@ struct StatusArguments {
 }
 
 /// Runs `ring`.
-#[must_use]
 pub fn run(arguments: &Arguments) -> ExitCode {
     let outcome = match &arguments.command {
         Command::Join(join) => join.run().map(|()| ExitCode::SUCCESS),

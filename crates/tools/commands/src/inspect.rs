@@ -76,7 +76,6 @@ enum InspectionResult {
 }
 
 /// Runs the command; results go to stdout, errors and notices to stderr.
-#[must_use]
 pub fn run(arguments: &Arguments) -> ExitCode {
     let mut out = BufWriter::new(io::stdout().lock());
     let outcome = run_with_output(arguments, &mut out);

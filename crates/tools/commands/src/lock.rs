@@ -142,19 +142,16 @@ const EXIT_LOCK_BUSY: u8 = 124;
 const EXIT_LOCK_FAILED: u8 = 125;
 
 /// Runs `lock`.
-#[must_use]
 pub fn lock(arguments: &LockArguments) -> ExitCode {
     to_exit_code(run::lock(arguments))
 }
 
 /// Runs `elect` until a signal terminates it.
-#[must_use]
 pub fn elect(arguments: &ElectArguments) -> ExitCode {
     to_exit_code(run::elect(arguments))
 }
 
 /// Runs the hidden `held` command, which supervises or executes the command of a lock.
-#[must_use]
 pub fn run_supervisor(arguments: &SupervisorArguments) -> ExitCode {
     to_exit_code(arguments.run())
 }

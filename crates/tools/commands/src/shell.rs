@@ -68,7 +68,6 @@ pub fn usage_of(name: &str) -> Option<String> {
 }
 
 /// Runs the shell: a single command if the arguments contain one, otherwise each line of stdin.
-#[must_use]
 pub fn run(arguments: &Arguments) -> ExitCode {
     let options = match Options::parse(&arguments.words) {
         Ok(options) => options,

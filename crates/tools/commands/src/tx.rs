@@ -221,7 +221,6 @@ impl TxConnectOptions {
 }
 
 /// Runs a command.
-#[must_use]
 pub fn run(arguments: &TxArguments) -> ExitCode {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let done = runtime.map_err(anyhow::Error::from).and_then(|runtime| {

@@ -50,7 +50,7 @@ export type Calls = {
 /**
  * No arguments, or no result.
  */
-export type EmptyPayload = Record<string, never>;
+export type EmptyPayload = Record<symbol, never>;
 
 /**
  * What the user has entered. The page sends it with every call.
@@ -749,7 +749,7 @@ export type ServiceDetail = { overrides: OperatorOverrides, instances: Array<Ins
 /**
  * An instance of a service.
  */
-export type Instance = { host: string, id: string, address: string, tags: Array<string>, meta: { [key in string]?: string },
+export type Instance = { host: string, id: string, address: string, tags: Array<string>, meta: { [key in string]: string },
 /**
  * The worst status of its checks and its host's checks.
  */
@@ -847,7 +847,7 @@ ownAgent: number | null, };
 /**
  * A host with its instances and checks.
  */
-export type HostDetail = { host: Host, meta: { [key in string]?: string }, instances: Array<HostedInstance>, checks: Array<Check>, };
+export type HostDetail = { host: Host, meta: { [key in string]: string }, instances: Array<HostedInstance>, checks: Array<Check>, };
 
 /**
  * An instance on a host.

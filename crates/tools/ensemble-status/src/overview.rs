@@ -146,11 +146,11 @@ pub struct Election {
 #[cfg(test)]
 mod tests {
     use super::{Election, Health, Member, MemberSample, Overview, Role};
-    use ts_rs::TS;
+    use ts_rs::{Config, TS};
 
     fn declare<T: TS>() -> String {
         // Numbers that may exceed 2^53 are sent as strings.
-        let declaration = T::decl().replace("bigint", "number");
+        let declaration = T::decl(&Config::new().with_large_int("number"));
         format!("\n{}export {declaration}\n", T::docs().unwrap_or_default())
     }
 

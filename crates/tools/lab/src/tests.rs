@@ -10,7 +10,7 @@ mod verdicts;
 
 use crate::api::{self, Playback, Script};
 use crate::{recording, script};
-use ts_rs::TS;
+use ts_rs::{Config, TS};
 
 /// A script whose commands have their times in milliseconds.
 fn script(system: &str, until_ms: u64, commands: &[(u64, &str)]) -> Script {
@@ -41,7 +41,7 @@ fn the_page_has_the_types_of_the_json() {
         format!(
             "\n{}export {}\n",
             T::docs().unwrap_or_default(),
-            T::decl().replace("bigint", "number")
+            T::decl(&Config::new().with_large_int("number"))
         )
     }
     macro_rules! declare {

@@ -334,7 +334,7 @@ fn user_named(name: &str) -> Option<UnixUser> {
 /// line again as that user.
 fn as_user(user: UnixUser, places: &Directories) -> Result<Command, String> {
     let is_configured = places.config.join("zoo.cfg").exists(); // perhaps on a read-only volume
-    let config = Some(&places.config).filter(|_| !is_configured);
+    let config = (!is_configured).then_some(&places.config);
     for place in [&places.data, &places.data_log, &places.log].into_iter().chain(config) {
         fs::create_dir_all(place)
             .and_then(|()| chown_recursively(place, user))

@@ -82,7 +82,7 @@ impl Resource for MockResource {
         outcome: Outcome,
     ) -> Result<FinishBranchResult, ResourceFailure> {
         let refuse = |left: u32| left.checked_sub(1);
-        if self.refusals.fetch_update(Ordering::Relaxed, Ordering::Relaxed, refuse).is_ok() {
+        if self.refusals.try_update(Ordering::Relaxed, Ordering::Relaxed, refuse).is_ok() {
             return Err(ResourceFailure::Refused("no space left on device".to_owned()));
         }
         let amount = self.prepared.lock().unwrap().remove(&branch.to_string());

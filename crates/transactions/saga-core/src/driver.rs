@@ -118,7 +118,7 @@ impl SagaDriver {
             (self.unsaved_failures, self.saved_at_ms) = (UnsavedFailures::None, now_ms);
             return SagaCommand::Save;
         }
-        let deadline_ms = Some(self.saga.progress.deadline_ms).filter(|_| self.saga.is_abortable());
+        let deadline_ms = self.saga.is_abortable().then_some(self.saga.progress.deadline_ms);
         let mut wait = deadline_ms.map_or(Duration::MAX, |it| time_until(now_ms, it));
         for call in ready.into_iter().filter(|call| !self.in_flight.contains(call)) {
             let pause = self.pause_before(now_ms, &call);

@@ -84,8 +84,7 @@ async fn main() -> Result<()> {
             clients.spawn(async move {
                 let mut stream = BufReader::new(TcpStream::connect(api).await?);
                 let take = |number| (number < end).then_some(number + 1);
-                while let Ok(number) = next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take)
-                {
+                while let Ok(number) = next.try_update(Ordering::Relaxed, Ordering::Relaxed, take) {
                     transact(&mut stream, &url, has_keys.then_some(number)).await?;
                 }
                 Result::Ok(())

@@ -217,7 +217,7 @@ impl<S: Scenario> Harness<S> {
                 assert!(!client.was_told, "it is held by a session that may be over");
                 self.coverage.held += 1;
                 // A caller that has stopped the recipe does not use the resource.
-                client.held = Some(update).filter(|_| !client.is_stopped);
+                client.held = (!client.is_stopped).then_some(update);
             }
             RecipeUpdate::Lost(loss) => {
                 assert!(client.held.take().is_some(), "{loss} without being held");

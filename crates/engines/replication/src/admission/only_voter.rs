@@ -61,7 +61,7 @@ impl AdmissionState {
     /// The members of the file, while this member waits for them. It dials them, because a new
     /// member may be unable to dial it.
     pub(crate) fn awaited_members(&self) -> Option<&Configuration> {
-        Some(&self.initial).filter(|_| self.only_voter != SoleVoterLogFreshness::Current)
+        (self.only_voter != SoleVoterLogFreshness::Current).then_some(&self.initial)
     }
 
     /// Whether this member has learned that its disk is outdated, as opposed to new.

@@ -68,7 +68,7 @@ impl Replica {
     /// The epoch in which this member serves.
     pub(super) fn serving_epoch(&self) -> Option<&ActiveEpoch> {
         let EpochPhase::Primary(epoch) = &self.phase else { return None };
-        Some(epoch).filter(|_| !(self.is_without_ring && self.view == ServingRole::WithoutQuorum))
+        (!(self.is_without_ring && self.view == ServingRole::WithoutQuorum)).then_some(epoch)
     }
 
     /// Ends the epoch. Nothing is committed until the next one has begun.

@@ -136,7 +136,7 @@ impl LeaderState {
                 }
                 awaited => {
                     learner.catch_up.take_if(|_| awaited.is_some_and(|(_, since)| !is_late(since)));
-                    learner.awaited_ack = Some((last, now)).filter(|_| last.counter() > 0)
+                    learner.awaited_ack = (last.counter() > 0).then_some((last, now))
                 }
             }
         }

@@ -48,7 +48,7 @@ impl LearnerState {
         let current = u32::try_from(state.current_epoch).unwrap_or(u32::MAX);
         let current = if epoch > promised {
             state.promise_epoch(epoch, out);
-            Some(current).filter(|_| !state.has_abstained())
+            (!state.has_abstained()).then_some(current)
         } else {
             None // already promised, perhaps to another leader; a promise counts only once
         };

@@ -50,8 +50,8 @@ impl Header {
         bytes[3] = self.protection as u8;
         bytes[4..8].copy_from_slice(&self.fingerprint);
         let numbers = [self.sender.0, self.run_id.incarnation, self.run_id.salt, self.counter];
-        for (place, number) in bytes[8..].chunks_exact_mut(8).zip(numbers) {
-            place.copy_from_slice(&number.to_be_bytes());
+        for (place, number) in bytes[8..].as_chunks_mut::<8>().0.iter_mut().zip(numbers) {
+            *place = number.to_be_bytes();
         }
         bytes
     }

@@ -337,7 +337,7 @@ fn parse_assignment(word: &ShellWord) -> Option<(&str, AssignedValue<'_>)> {
     let (name, is_added) = name.strip_suffix('+').map_or((name, false), |name| (name, true));
     let begins = |c: char| c.is_ascii_alphabetic() || c == '_';
     let is_name = name.starts_with(begins) && name.chars().all(|c| begins(c) || c.is_ascii_digit());
-    let first = Some((*line, WordPart::Text(value.to_owned()))).filter(|_| !value.is_empty());
+    let first = (!value.is_empty()).then_some((*line, WordPart::Text(value.to_owned())));
     is_name.then_some((name, AssignedValue { first, rest, is_added }))
 }
 

@@ -11,7 +11,7 @@ use wire::PASSWORD_SIZE;
 pub fn password(session: SessionId) -> [u8; PASSWORD_SIZE] {
     let mut state = (session.0 as u64 ^ SERVER_SECRET ^ MULTIPLIER) & MASK;
     let mut password = [0; PASSWORD_SIZE];
-    for word in password.chunks_exact_mut(4) {
+    for word in password.as_chunks_mut::<4>().0 {
         state = state.wrapping_mul(MULTIPLIER).wrapping_add(INCREMENT) & MASK;
         word.copy_from_slice(&((state >> 16) as u32).to_le_bytes());
     }

@@ -80,7 +80,7 @@ impl Ring {
         let Some((of, tag, item)) = self.order.get(usize::try_from(last).unwrap()) else {
             return false;
         };
-        let (own, item) = (Some(*tag).filter(|_| *of == to), item.clone());
+        let (own, item) = ((*of == to).then_some(*tag), item.clone());
         self.members[to].with_apply_context(|keeper, apply_context| {
             keeper.deliver(apply_context, Zxid(last + 1), own, &item)
         });

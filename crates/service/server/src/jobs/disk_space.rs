@@ -50,7 +50,7 @@ pub(crate) struct DiskSpaceMonitor<D> {
 
 impl<D: Disk> DiskSpaceMonitor<D> {
     pub(crate) fn new(disk: D, settings: &Settings) -> DiskSpaceMonitor<D> {
-        let dirs = Some(settings.dirs()).filter(|_| !settings.is_diskless());
+        let dirs = (!settings.is_diskless()).then_some(settings.dirs());
         DiskSpaceMonitor { disk, dirs, purger: SnapshotPurger::new(settings), has_resumed: false }
     }
 

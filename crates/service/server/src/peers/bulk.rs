@@ -36,7 +36,7 @@ impl PeerLinks {
             let is_alive = now.since(at) < timeout;
             if std::mem::replace(&mut silence.is_timeout_suspended, is_alive) != is_alive {
                 // This fails only on a broken socket, which the link's task reports.
-                let timeout = Some(timeout).filter(|_| !is_alive);
+                let timeout = (!is_alive).then_some(timeout);
                 let _ = platform::set_unacknowledged_timeout(open.link.socket().stream(), timeout);
             }
         }

@@ -37,8 +37,8 @@ impl Members {
         for set in &mut sets {
             let (count, behind) = rest.split_first()?;
             let (ids, behind) = behind.split_at_checked(usize::from(*count) * 8)?;
-            let ids = ids.chunks_exact(8).filter_map(|id| id.try_into().ok());
-            set.extend(ids.map(|id| NodeId(u64::from_be_bytes(id))));
+            let ids = ids.as_chunks::<8>().0.iter();
+            set.extend(ids.map(|id| NodeId(u64::from_be_bytes(*id))));
             rest = behind;
         }
         let [voters, observers] = sets;

@@ -196,7 +196,7 @@ impl RecipeProgram for TaskSharingProgram {
         cx: &mut ProgramContext<'_>,
     ) -> StepResult {
         if let RecipeUpdate::Copied { nodes: snapshot, is_current, .. } = update {
-            self.clients[at].nodes = Some(snapshot).filter(|_| is_current);
+            self.clients[at].nodes = is_current.then_some(snapshot);
             self.reconcile_tasks(at, cx);
             return Ok(());
         }

@@ -35,7 +35,7 @@ impl World {
                 let is_open = matches!(client.phase, ConnectionPhase::Open(_));
                 let state = if is_open { State::Connected } else { State::Connecting };
                 (
-                    Some(state).filter(|_| !client.has_abandoned_session),
+                    (!client.has_abandoned_session).then_some(state),
                     client.link(),
                     client.session,
                     false,

@@ -367,7 +367,7 @@ impl Ring {
         }
         self.uplink = None;
         self.stop_serving(out);
-        self.timer = Some(now + TICK).filter(|_| !self.installs);
+        self.timer = (!self.installs).then_some(now + TICK);
     }
 
     fn timer_expired(&mut self, now: Time, out: &mut Vec<Output>) {

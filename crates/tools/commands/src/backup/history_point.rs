@@ -31,7 +31,7 @@ impl HistoryPoint {
             Ok(time) => time,
             Err(_) => {
                 let local: DateTime = text.parse().map_err(|_| anyhow!(SYNTAX_HINT))?;
-                local.to_zoned(TimeZone::system())?.timestamp()
+                local.to_zoned_datetime(TimeZone::system())?.timestamp()
             }
         };
         Ok(HistoryPoint::At(WallTime(time.as_millisecond())))

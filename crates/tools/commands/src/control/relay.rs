@@ -13,7 +13,6 @@ use std::sync::mpsc;
 use std::thread;
 
 /// Runs `relay` for the server that has this data directory.
-#[must_use]
 pub fn relay(data_dir: &Path) -> ExitCode {
     run(data_dir).map_or_else(crate::report_failure, |()| ExitCode::SUCCESS)
 }

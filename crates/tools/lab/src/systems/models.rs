@@ -230,7 +230,7 @@ impl TeachingModelSystem {
             let log = log.split_off(log.len().saturating_sub(LOG_ENTRIES_MAX));
             let (noun, id) = self.model.server_name(server);
             let view =
-                MemberView::new(noun, id, Some(role).filter(|_| !self.host.down.contains(&server)));
+                MemberView::new(noun, id, (!self.host.down.contains(&server)).then_some(role));
             self.host.trace.record_state(self.host.now, server, MemberView { log, ..view });
         }
     }

@@ -186,7 +186,7 @@ fn strip_command_url<'a>(command_url: &str, path: &'a str) -> Option<&'a str> {
     if rest.is_empty() {
         Some(rest)
     } else {
-        rest.strip_prefix('/').or(Some(rest).filter(|_| command_url.trim_matches('/').is_empty()))
+        rest.strip_prefix('/').or(command_url.trim_matches('/').is_empty().then_some(rest))
     }
 }
 

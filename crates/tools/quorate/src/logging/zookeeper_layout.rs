@@ -1,6 +1,6 @@
 //! Log lines in the layouts of ZooKeeper's `logback.xml`, which log shippers parse.
 
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use std::fmt;
 use tracing::{Event, Subscriber};
 use tracing_subscriber::fmt::format::Writer;
@@ -29,7 +29,7 @@ where
     ) -> fmt::Result {
         let about = event.metadata();
         let level = about.level().as_str();
-        write!(writer, "{} ", Zoned::now().strftime("%Y-%m-%d %H:%M:%S,%3f"))?;
+        write!(writer, "{} ", ZonedDateTime::now().strftime("%Y-%m-%d %H:%M:%S,%3f"))?;
         match self {
             ZooKeeperLayout::Server { id } => {
                 let id = id.map(|id| id.to_string()).unwrap_or_default();

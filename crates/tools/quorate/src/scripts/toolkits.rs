@@ -45,7 +45,7 @@ fn repair_copy(file: &str, extension: &str, way: &[&str]) -> ScriptOutcome {
         let mut command = own_binary::command();
         command.args(["inspect", "repair", &copy]).args(way).args(["--backup-to", &backup]);
         let is_done = command.status()?.success();
-        for path in [Some(&backup), Some(&copy).filter(|_| !is_done)].into_iter().flatten() {
+        for path in [Some(&backup), (!is_done).then_some(&copy)].into_iter().flatten() {
             if Path::new(path).exists() {
                 fs::remove_file(path)?;
             }

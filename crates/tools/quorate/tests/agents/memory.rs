@@ -51,7 +51,7 @@ fn a_large_list_is_served_or_refused_but_never_ends_the_server() {
     let [forwarded, direct] = [&forwarded, &direct].map(|it| it.split_once("\r\n\r\n").unwrap().1);
     assert!(forwarded == direct, "the client has changed the body");
 
-    // These wait for each other. On a slow machine, the last may wait in vain.
+    // These wait for each other. On a slow machine, the last may time out.
     limit_spare_memory(&server, 75);
     std::thread::scope(|scope| {
         for _ in 0..4 {

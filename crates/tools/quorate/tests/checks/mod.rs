@@ -127,7 +127,8 @@ async fn write_randomly(fixture: &Fixture, rng: &mut Rng, count: usize) -> Clien
         let parent = format!("/p{}", below(12));
         let path = if below(5) == 0 { parent.clone() } else { format!("{parent}/c{}", below(4)) };
         let (data, queued) = (vec![1; below(3000) as usize], format!("{parent}/q-"));
-        let version = Some(below(3) as i32).filter(|_| below(3) == 0);
+        let version = below(3) as i32;
+        let version = (below(3) == 0).then_some(version);
         let acl = [
             Acl::open(),
             vec![Acl { perms: 1, id: AuthId::new("ip", format!("10.0.0.{}", below(9))) }],

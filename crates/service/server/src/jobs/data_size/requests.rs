@@ -241,7 +241,7 @@ fn operations<'a>(request: &OrderedRequest<'a>) -> Vec<SubRequest<'a>> {
 }
 
 fn decode_set_acl<'a>(request: &OrderedRequest<'a>) -> Option<SetAclRequest<'a>> {
-    let body = Some(request.body).filter(|_| request.op == OpCode::SetAcl.number())?;
+    let body = (request.op == OpCode::SetAcl.number()).then_some(request.body)?;
     SetAclRequest::decode(&mut Reader::new(body)).ok()
 }
 
