@@ -33,7 +33,8 @@ pub(crate) const USAGE: &str = "mutants [NAME ... | --of CRATE] [--changed-since
 
 /// Runs all mutants, the named mutants, or with `--of CRATE` the mutants that a crate lists.
 pub(crate) fn run(words: &[&str]) -> Result<()> {
-    let mutants = select_mutants(words)?;
+    let mut mutants = select_mutants(words)?;
+    mutants.sort_by(|a, b| build_order(a).cmp(&build_order(b)));
     let (copy, _lock) = copy_tree()?;
     let mut survivors = Vec::new();
     for mutant in &mutants {
@@ -55,6 +56,16 @@ pub(crate) fn run(words: &[&str]) -> Result<()> {
         bail!("not caught: {}", survivors.join(", "));
     }
     Ok(())
+}
+
+/// Cargo rebuilds every crate that was mutated since it last built these tests. So the mutants of one
+/// file follow each other.
+fn build_order(mutant: &Mutant) -> (Option<&str>, &str) {
+    (tested_package(&mutant.caught_by[0]), &mutant.file)
+}
+
+fn tested_package(tests: &str) -> Option<&str> {
+    tests.strip_prefix("-p ")?.split(' ').next()
 }
 
 fn select_mutants(words: &[&str]) -> Result<Vec<Mutant>> {
@@ -163,6 +174,10 @@ fn tests_pass(copy: &Path, tests: &str) -> Result<bool> {
         .current_dir(copy)
         .env("CARGO_TARGET_DIR", copy.with_file_name("build"))
         .env("CARGO_INCREMENTAL", "1")
+        // Only the exit code counts, so the tests need not explain their failures.
+        .env("CARGO_PROFILE_DEV_DEBUG", "false")
+        .env("RUST_BACKTRACE", "0")
+        .env("PROPTEST_MAX_SHRINK_ITERS", "0")
         .stdout(Stdio::null())
         .output()?;
     match output.status.code() {
@@ -175,8 +190,7 @@ fn tests_pass(copy: &Path, tests: &str) -> Result<bool> {
 /// The build and test flags for these tests. Only the simulators run long enough to be worth
 /// optimizing, and their longer tests are ignored by default.
 fn cargo_flags(tests: &str) -> &'static str {
-    let package = tests.strip_prefix("-p ").and_then(|words| words.split(' ').next());
-    if package.is_some_and(|name| SIMULATORS.contains(&name)) {
+    if tested_package(tests).is_some_and(|name| SIMULATORS.contains(&name)) {
         "--cargo-profile incremental --run-ignored all"
     } else {
         "--cargo-profile dev"
