@@ -323,8 +323,7 @@ fn own_client_address(
 ) -> OwnClientAddress {
     secure_port::apply_secure_port(settings, line, server);
     let Some(client) = server.client() else { return OwnClientAddress::Unspecified };
-    let address = (!client.is_wildcard()).then_some(client.host.clone());
-    let client = ClientAddress { address, port: client.port };
+    let client = ClientAddress { address: client.listen_host(), port: client.port };
     let agrees = agrees_with_port(settings, "clientPort", line, &client);
     if agrees { OwnClientAddress::At(client) } else { OwnClientAddress::Invalid }
 }

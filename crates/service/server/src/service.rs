@@ -185,9 +185,8 @@ impl SharedServerState {
         let Some(port) = self.ports.first().filter(|port| port.tls_mode != TlsMode::Tls) else {
             return;
         };
-        let host = (!address.is_wildcard()).then_some(address.host.clone());
         let mut listen = self.settings.config.listen.clone();
-        listen.address = host;
+        listen.address = address.listen_host();
         listen.port = address.port;
         match ports::bind(&listen) {
             Ok(listener) => {

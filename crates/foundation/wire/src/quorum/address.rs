@@ -31,6 +31,12 @@ impl Address {
         self.ip().is_some_and(|ip| ip.is_unspecified())
     }
 
+    /// The host to listen on, or `None` for all interfaces.
+    #[must_use]
+    pub fn listen_host(&self) -> Option<String> {
+        if self.is_wildcard() { None } else { Some(self.host.clone()) }
+    }
+
     /// Whether the host is `localhost` or a loopback address.
     #[must_use]
     pub fn is_loopback(&self) -> bool {

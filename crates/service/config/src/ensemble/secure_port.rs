@@ -12,8 +12,7 @@ pub(super) fn apply_secure_port(
     server: &ServerSpec,
 ) {
     let Some(secure) = server.secure_client() else { return };
-    let address = (!secure.is_wildcard()).then_some(secure.host.clone());
-    let client = ClientAddress { address, port: secure.port };
+    let client = ClientAddress { address: secure.listen_host(), port: secure.port };
     if !agrees_with_port(settings, PORT_KEY, line, &client) {
         return;
     }
