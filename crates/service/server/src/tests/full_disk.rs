@@ -24,15 +24,34 @@ fn wait_until(is_done: impl Fn() -> bool) {
 }
 
 pub(super) fn connect(server: &Server) -> Client {
+    connect_unless_full(server).expect("the disk has space")
+}
+
+fn connect_unless_full(server: &Server) -> Option<Client> {
     let until = Instant::now() + TIMEOUT;
+    let is_serving = || matches!(server.handle().health(), Health::Serving(_));
     loop {
-        wait_until(|| matches!(server.handle().health(), Health::Serving(_)));
+        wait_until(|| is_serving() || waits_for_space(server));
+        if waits_for_space(server) {
+            return None;
+        }
         let mut key = Client::dial(server.address());
         if key.handshake(0, &[0; 16]).is_some() {
-            return key;
+            return Some(key);
         }
         assert!(Instant::now() < until, "no session");
     }
+}
+
+/// Writes until a member reports a full disk, and returns the znodes that it has acknowledged.
+fn fill_disk(server: &Server) -> Vec<usize> {
+    let mut nodes = 0..;
+    let mut acknowledged = Vec::new();
+    // An election also fails a write, and leaves space on the disk.
+    while let Some(mut key) = connect_unless_full(server) {
+        acknowledged.extend(nodes.by_ref().take_while(|node| write(&mut key, *node)));
+    }
+    acknowledged
 }
 
 /// Creates a large znode, and returns whether that was acknowledged.
@@ -42,8 +61,8 @@ fn write(key: &mut Client, node: usize) -> bool {
     answer.is_some_and(|answer| answer.header.err == 0)
 }
 
-fn assert_has(key: &mut Client, nodes: usize) {
-    for node in 0..nodes {
+fn assert_has(key: &mut Client, nodes: impl IntoIterator<Item = usize>) {
+    for node in nodes {
         assert_eq!(key.get(&format!("/n{node}"), false).map(|data| data.len()), Ok(SIZE));
     }
 }
@@ -77,7 +96,7 @@ fn a_standalone_server_reports_a_full_disk_and_resumes_with_its_sessions() {
     let mut key = Client::dial(server.address());
     let renewed = key.handshake(session.session_id, &session.password).unwrap();
     assert_eq!(renewed.session_id, session.session_id);
-    assert_has(&mut key, made);
+    assert_has(&mut key, 0..made);
     assert_eq!(key.create("/after", b""), 0);
     assert_eq!(word(server.address(), b"isro"), "rw");
     assert_eq!(server.handle().alarms(), []);
@@ -113,9 +132,8 @@ fn a_member_whose_disk_fills_rejoins_on_every_engine() {
         let disks = [(); 3].map(|()| SimulatedDisk::default());
         disks[0].set_capacity(Some(1 << 20));
         let [full, second, third] = [0, 1, 2].map(|n| start(&disks[n], &configs[n]));
-        let mut key = connect(&full);
-        let made = (0..).take_while(|node| write(&mut key, *node)).count();
-        wait_until(|| waits_for_space(&full));
+        let made = fill_disk(&full);
+        assert!(!made.is_empty(), "{engine}");
         assert_eq!(word(full.address(), b"isro"), "null", "{engine}");
         let resumed = resume(full, &disks[0], &configs[0]);
         let mut key = connect(&resumed);
@@ -143,7 +161,7 @@ fn waits_with_a_received_state(engine: &str) {
     let alarm = full.handle().alarms().pop().unwrap();
     assert!(alarm.message.contains("snapshot"), "{engine}: {alarm}");
     let resumed = resume(full, &disks[0], &configs[0]);
-    assert_has(&mut connect(&resumed), 20);
+    assert_has(&mut connect(&resumed), 0..20);
     [resumed, second, third].into_iter().for_each(Server::stop);
 }
 
