@@ -165,15 +165,18 @@ fn is_caught(copy: &Path, mutant: &Mutant) -> Result<bool> {
 
 /// Whether the tests pass. It is an error if the mutant does not build, or if no test runs.
 fn tests_pass(copy: &Path, tests: &str) -> Result<bool> {
-    let nextest = format!("cargo nextest run {} {tests}", cargo_flags(tests));
-    // Apply the timeout only to the tests, not to the build. Otherwise a slow build would look like
-    // a mutant that loops forever.
-    let run = format!("timeout {SECONDS_MAX} {nextest} --max-fail 1:immediate");
+    let nextest =
+        format!("cargo nextest run --profile mutants --tests {} {tests}", cargo_flags(tests));
     let output = project_files::command("sh")
-        .args(["-c", &format!("{nextest} --no-run && {run}")])
+        .args(["-c", &nextest])
         .current_dir(copy)
         .env("CARGO_TARGET_DIR", copy.with_file_name("build"))
         .env("CARGO_INCREMENTAL", "1")
+        // Otherwise each tested package selects other features, and rebuilds the dependencies. Cargo
+        // has this setting only as an unstable one.
+        .env("CARGO_RESOLVER_FEATURE_UNIFICATION", "workspace")
+        .env("CARGO_UNSTABLE_FEATURE_UNIFICATION", "true")
+        .env("RUSTC_BOOTSTRAP", "1")
         // Only the exit code counts, so the tests need not explain their failures.
         .env("CARGO_PROFILE_DEV_DEBUG", "false")
         .env("RUST_BACKTRACE", "0")
@@ -182,7 +185,7 @@ fn tests_pass(copy: &Path, tests: &str) -> Result<bool> {
         .output()?;
     match output.status.code() {
         Some(0) => Ok(true),
-        Some(TESTS_FAILED | TIMED_OUT) => Ok(false),
+        Some(TESTS_FAILED) => Ok(false),
         _ => bail!("{nextest}: {}\n{}", output.status, String::from_utf8_lossy(&output.stderr)),
     }
 }
@@ -200,12 +203,8 @@ fn cargo_flags(tests: &str) -> &'static str {
 /// The packages whose tests run many seeds.
 const SIMULATORS: [&str; 2] = ["protocol-sim", "sim"];
 
-/// The exit code of nextest if tests failed.
+/// The exit code of nextest if tests failed or timed out.
 const TESTS_FAILED: i32 = 100;
-/// The exit code of `timeout` if the time limit was reached.
-const TIMED_OUT: i32 = 124;
-/// How long a mutant may run, in seconds. A mutant that loops forever counts as caught.
-const SECONDS_MAX: u32 = 300;
 
 /// Updates the copy of the source tree (all tracked and new files), which is kept under `target`.
 /// Locks the copy against a concurrent run.
