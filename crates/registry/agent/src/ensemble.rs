@@ -243,8 +243,8 @@ impl EnsembleClient {
             false => None,
         };
         let (outcome, reservation) = self.execute_operations(operations, request.is_stale).await?;
-        let response = request.outcome_response(outcome);
-        Ok(ApiResponse { body: reservation.pass_to_body(response.body), ..response })
+        let request = request.clone();
+        Ok(reservation.build_response(move || request.outcome_response(outcome)).await)
     }
 
     fn lock_connection(&self) -> std::sync::MutexGuard<'_, ConnectionState> {

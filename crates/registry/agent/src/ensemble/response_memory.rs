@@ -9,10 +9,12 @@
 
 use super::EnsembleError;
 use bytes::Bytes;
+use consul::ApiResponse;
 use consul::kv::Operation;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::{Mutex, watch};
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout_at};
 
 /// The memory for responses.
@@ -109,11 +111,20 @@ impl MemoryReservation<'_> {
         self.add(KEY_BYTES + length / 3 * 4)
     }
 
-    /// Ends the reservation, because the response has been built with this body.
-    pub(super) fn pass_to_body(mut self, body: Bytes) -> Bytes {
-        match self.large_response.take() {
-            Some(response) => Bytes::from_owner(CountedBody { body, _response: response }),
-            None => body,
+    /// Builds the response, and ends the reservation.
+    pub(super) async fn build_response(
+        mut self,
+        build: impl FnOnce() -> ApiResponse + Send + 'static,
+    ) -> ApiResponse {
+        let Some(large_response) = self.large_response.take() else { return build() };
+        // This thread also serves gossip or other requests. If encoding stalled it, the other agents
+        // would declare this one failed.
+        match spawn_blocking(build).await {
+            Ok(response) => {
+                let body = CountedBody { body: response.body, _response: large_response };
+                ApiResponse { body: Bytes::from_owner(body), ..response }
+            }
+            Err(error) => ApiResponse::text(500, &format!("cannot build the response: {error}")),
         }
     }
 
@@ -175,11 +186,12 @@ const KEY_BYTES: usize = 600;
 #[cfg(test)]
 mod tests {
     use super::{EnsembleError, ResponseMemory};
-    use bytes::Bytes;
+    use consul::ApiResponse;
     use consul::kv::Operation;
     use std::cell::Cell;
     use std::pin::pin;
     use std::task::{Context, Waker};
+    use std::thread;
 
     const MIB: usize = 1 << 20;
 
@@ -200,18 +212,33 @@ mod tests {
         let memory = ResponseMemory::new(|_| true);
         let mut reservation = memory.reservation(&[]);
         reservation.add_value(MIB).unwrap();
-        let body = reservation.pass_to_body(Bytes::new());
+        let response = reservation.build_response(|| ApiResponse::text(200, "")).await;
         let fits = Cell::new(false);
         let attempt = || async { if fits.get() { Ok(()) } else { Err(EnsembleError::NoMemory) } };
         let mut waiting = pin!(memory.retry_until_it_fits(attempt));
         assert!(waiting.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
-        drop(body);
+        drop(response);
         fits.set(true);
         assert!(waiting.await.is_ok());
 
         fits.set(false);
         let alone = pin!(memory.retry_until_it_fits(attempt));
         assert!(alone.poll(&mut Context::from_waker(Waker::noop())).is_ready());
+    }
+
+    #[tokio::test]
+    async fn only_a_large_response_is_built_on_another_thread() {
+        let memory = ResponseMemory::new(|_| true);
+        let runtime_thread = thread::current().id();
+        for (length, expected) in [(100, "here"), (MIB, "elsewhere")] {
+            let build = move || {
+                let is_here = thread::current().id() == runtime_thread;
+                ApiResponse::text(200, if is_here { "here" } else { "elsewhere" })
+            };
+            let mut reservation = memory.reservation(&[]);
+            reservation.add_value(length).unwrap();
+            assert_eq!(reservation.build_response(build).await, ApiResponse::text(200, expected));
+        }
     }
 
     #[test]

@@ -113,7 +113,7 @@ impl AgentRunner<'_> {
         signals.reports_hangup = true;
         raise_file_limit();
         server::set_abort_hook(logging::flush);
-        // Gossip gets its own worker thread, so that API requests never delay it.
+        // The HTTP port has its own thread, so that API requests do not delay gossip.
         let runtime =
             Builder::new_multi_thread().worker_threads(WORKER_THREADS).enable_all().build();
         let runtime = runtime.map_err(|error| format!("cannot start threads: {error}"))?;
