@@ -29,6 +29,13 @@ struct Mutant {
     list: PathBuf,
 }
 
+#[derive(Debug, PartialEq, Eq)]
+enum TestResult {
+    Passed,
+    Failed,
+    TimedOut,
+}
+
 pub(crate) const USAGE: &str = "mutants [NAME ... | --of CRATE] [--changed-since COMMIT]";
 
 /// Runs all mutants, the named mutants, or with `--of CRATE` the mutants that a crate lists.
@@ -157,14 +164,21 @@ fn is_caught(copy: &Path, mutant: &Mutant) -> Result<bool> {
     let path = copy.join(&mutant.file);
     let text = project_files::read_text(&path)?;
     fs::write(&path, apply_mutant(&text, mutant)?)?;
-    let survived = mutant.caught_by.iter().map(|tests| tests_pass(copy, tests));
-    let survived: Result<Vec<bool>> = survived.collect();
+    let results: Result<Vec<TestResult>> =
+        mutant.caught_by.iter().map(|tests| run_tests(copy, tests)).collect();
     fs::write(&path, text)?;
-    Ok(!survived?.contains(&true))
+    let results = results?;
+    for (tests, result) in mutant.caught_by.iter().zip(&results) {
+        // On a slow machine, a long test times out whatever the code does.
+        if *result == TestResult::TimedOut && run_tests(copy, tests)? != TestResult::Passed {
+            bail!("{tests}: these tests time out, and do not pass without the mutant either");
+        }
+    }
+    Ok(!results.contains(&TestResult::Passed))
 }
 
-/// Whether the tests pass. It is an error if the mutant does not build, or if no test runs.
-fn tests_pass(copy: &Path, tests: &str) -> Result<bool> {
+/// It is an error if the code does not build, or if no test runs.
+fn run_tests(copy: &Path, tests: &str) -> Result<TestResult> {
     let nextest =
         format!("cargo nextest run --profile mutants --tests {} {tests}", cargo_flags(tests));
     let output = project_files::command("sh")
@@ -183,10 +197,12 @@ fn tests_pass(copy: &Path, tests: &str) -> Result<bool> {
         .env("PROPTEST_MAX_SHRINK_ITERS", "0")
         .stdout(Stdio::null())
         .output()?;
+    let report = String::from_utf8_lossy(&output.stderr);
     match output.status.code() {
-        Some(0) => Ok(true),
-        Some(TESTS_FAILED) => Ok(false),
-        _ => bail!("{nextest}: {}\n{}", output.status, String::from_utf8_lossy(&output.stderr)),
+        Some(0) => Ok(TestResult::Passed),
+        Some(TESTS_FAILED) if report.contains(TIMEOUT_STATUS) => Ok(TestResult::TimedOut),
+        Some(TESTS_FAILED) => Ok(TestResult::Failed),
+        _ => bail!("{nextest}: {}\n{report}", output.status),
     }
 }
 
@@ -205,6 +221,8 @@ const SIMULATORS: [&str; 2] = ["protocol-sim", "sim"];
 
 /// The exit code of nextest if tests failed or timed out.
 const TESTS_FAILED: i32 = 100;
+/// How nextest reports a test that has timed out.
+const TIMEOUT_STATUS: &str = "TIMEOUT";
 
 /// Updates the copy of the source tree (all tracked and new files), which is kept under `target`.
 /// Locks the copy against a concurrent run.
