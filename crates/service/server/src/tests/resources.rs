@@ -126,7 +126,9 @@ fn open_with_small_window(server: &TestServer) -> Client {
     client
 }
 
+/// The numbers depend on `platform::limit_unsent_bytes`: elsewhere, sockets take whole replies.
 #[test]
+#[cfg(target_os = "linux")]
 fn clients_that_do_not_read_are_disconnected_and_a_fast_reader_is_not() {
     let server = TestServer::start(&[("quorate.maxBufferBytes", "4m")]);
     let mut fast = Client::open(server.address);
