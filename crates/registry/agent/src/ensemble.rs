@@ -61,7 +61,7 @@ struct EnsembleClientInner {
     connection: Mutex<ConnectionState>,
     /// Limits how many memory-intensive responses are built concurrently.
     large_responses: Semaphore,
-    response_memory: ResponseMemory,
+    response_memory: Arc<ResponseMemory>,
     /// The znodes to protect, if the agent has a way to do that.
     subtree: Option<ProtectedSubtree>,
     /// The znode with the default ACL policy of this agent's datacenter.

@@ -25,7 +25,7 @@ impl EnsembleClient {
         &self,
         operations: &[Operation],
         is_stale: bool,
-    ) -> Result<(TxnOutcome, MemoryReservation<'_>), EnsembleError> {
+    ) -> Result<(TxnOutcome, MemoryReservation), EnsembleError> {
         let client = self.connected_client().await?;
         loop {
             let (outcome, reservation) =
@@ -43,7 +43,7 @@ impl EnsembleClient {
         client: &Client,
         operations: &[Operation],
         is_stale: bool,
-    ) -> Result<(TxnOutcome, MemoryReservation<'_>), EnsembleError> {
+    ) -> Result<(TxnOutcome, MemoryReservation), EnsembleError> {
         for attempt in 1..=ATTEMPTS_MAX {
             let mut reservation = self.0.response_memory.reservation(operations);
             let plan = self.read_and_plan(client, operations, is_stale, &mut reservation).await?;
@@ -63,7 +63,7 @@ impl EnsembleClient {
         client: &Client,
         operations: &[Operation],
         is_stale: bool,
-        reservation: &mut MemoryReservation<'_>,
+        reservation: &mut MemoryReservation,
     ) -> Result<TxnPlan, EnsembleError> {
         // The ZooKeeper `sync` request is pipelined: the server queues the reads after it, so it
         // costs no extra round trip.
@@ -91,7 +91,7 @@ impl EnsembleClient {
         reads: Vec<RequiredRead>,
         read_set: &mut ReadSet,
         size: &mut usize,
-        reservation: &mut MemoryReservation<'_>,
+        reservation: &mut MemoryReservation,
     ) -> Result<(), EnsembleError> {
         let ask = |read: &RequiredRead| match read {
             RequiredRead::Node(path) => PendingRead::Node(client.get(path)),

@@ -11,6 +11,7 @@ use super::EnsembleError;
 use bytes::Bytes;
 use consul::ApiResponse;
 use consul::kv::Operation;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::{Mutex, watch};
@@ -30,8 +31,8 @@ pub(super) struct ResponseMemory {
 
 /// One request's part of the [`ResponseMemory`].
 #[derive(Debug)]
-pub(super) struct MemoryReservation<'a> {
-    memory: &'a ResponseMemory,
+pub(super) struct MemoryReservation {
+    memory: Arc<ResponseMemory>,
     /// A deletion is the way out of a shortage, so it is never refused.
     is_deletion: bool,
     reserved_bytes: usize,
@@ -51,19 +52,19 @@ struct CountedBody {
 }
 
 impl ResponseMemory {
-    pub(super) fn new(has_spare_memory: fn(usize) -> bool) -> ResponseMemory {
-        ResponseMemory {
+    pub(super) fn new(has_spare_memory: fn(usize) -> bool) -> Arc<ResponseMemory> {
+        Arc::new(ResponseMemory {
             has_spare_memory,
             reserved_bytes: AtomicUsize::new(0),
             large_responses: watch::Sender::new(0),
             retry_turn: Mutex::new(()),
-        }
+        })
     }
 
     /// An empty reservation for these operations.
-    pub(super) fn reservation(&self, operations: &[Operation]) -> MemoryReservation<'_> {
+    pub(super) fn reservation(self: &Arc<Self>, operations: &[Operation]) -> MemoryReservation {
         MemoryReservation {
-            memory: self,
+            memory: Arc::clone(self),
             is_deletion: matches!(operations, [Operation::DeleteAll { .. }]),
             reserved_bytes: 0,
             unreserved_bytes: 0,
@@ -99,7 +100,7 @@ impl ResponseMemory {
     }
 }
 
-impl MemoryReservation<'_> {
+impl MemoryReservation {
     /// Reserves what the names of a znode's children take in a plan and in a response.
     pub(super) fn add_names(&mut self, path: &str, names: &[String]) -> Result<(), EnsembleError> {
         let path_bytes: usize = names.iter().map(|name| path.len() + name.len()).sum();
@@ -117,13 +118,17 @@ impl MemoryReservation<'_> {
         build: impl FnOnce() -> ApiResponse + Send + 'static,
     ) -> ApiResponse {
         let Some(large_response) = self.large_response.take() else { return build() };
+        // The other thread goes on if the request is cancelled, so it owns the reservation.
+        let build_and_release = move || {
+            let response = build();
+            drop(self);
+            let body = CountedBody { body: response.body, _response: large_response };
+            ApiResponse { body: Bytes::from_owner(body), ..response }
+        };
         // This thread also serves gossip or other requests. If encoding stalled it, the other agents
         // would declare this one failed.
-        match spawn_blocking(build).await {
-            Ok(response) => {
-                let body = CountedBody { body: response.body, _response: large_response };
-                ApiResponse { body: Bytes::from_owner(body), ..response }
-            }
+        match spawn_blocking(build_and_release).await {
+            Ok(response) => response,
             Err(error) => ApiResponse::text(500, &format!("cannot build the response: {error}")),
         }
     }
@@ -146,7 +151,7 @@ impl MemoryReservation<'_> {
     }
 }
 
-impl Drop for MemoryReservation<'_> {
+impl Drop for MemoryReservation {
     fn drop(&mut self) {
         self.memory.reserved_bytes.fetch_sub(self.reserved_bytes, Ordering::SeqCst);
     }
@@ -190,6 +195,7 @@ mod tests {
     use consul::kv::Operation;
     use std::cell::Cell;
     use std::pin::pin;
+    use std::sync::mpsc;
     use std::task::{Context, Waker};
     use std::thread;
 
@@ -239,6 +245,22 @@ mod tests {
             reservation.add_value(length).unwrap();
             assert_eq!(reservation.build_response(build).await, ApiResponse::text(200, expected));
         }
+    }
+
+    #[tokio::test]
+    async fn a_cancelled_request_keeps_its_reservation_until_the_response_is_built() {
+        let memory = ResponseMemory::new(|bytes| bytes <= 10 * MIB);
+        let mut reservation = memory.reservation(&[]);
+        reservation.add_value(6 * MIB).unwrap();
+        let (finish, finished) = mpsc::channel();
+        let mut request = Box::pin(reservation.build_response(move || finished.recv().unwrap()));
+        assert!(request.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+        drop(request);
+
+        let second_list = || async { memory.reservation(&[]).add_value(6 * MIB) };
+        assert!(second_list().await.is_err());
+        finish.send(ApiResponse::text(200, "")).unwrap();
+        assert!(memory.retry_until_it_fits(second_list).await.is_ok());
     }
 
     #[test]
