@@ -45,6 +45,37 @@ fn every_engine_fails_over_on_command() -> Result<(), Violation> {
     survives_the_loss_of_its_leader::<TotemAdapter>()
 }
 
+/// No peer remembers an earlier disk of the late member, so only that member can tell that it may
+/// have lost one.
+fn admits_a_late_voter<S: EngineAdapter>() -> Result<(), Violation> {
+    let (late, engine) = (2, type_name::<S>());
+    let links = vec![(0, late), (late, 0), (1, late), (late, 1)];
+    let mut world = manual_simulation::<S>(InitialMembership::with_voters(3), 1);
+    world.apply(Command::Block { links: links.clone(), lasts: None })?;
+    world.run_for(LONG * 2)?;
+    let founder = world.leader().unwrap();
+
+    world.apply(Command::PowerLoss { member: founder })?;
+    world.apply(Command::Unblock { links })?;
+    world.run_for(LONG)?;
+    assert_eq!(world.leader(), None, "{engine}: the empty member has voted");
+
+    world.apply(Command::Start { member: founder })?;
+    world.run_for(LONG)?;
+    world.apply(Command::PowerLoss { member: founder })?;
+    world.run_for(LONG)?;
+    assert!(world.leader().is_some(), "{engine}: the admitted member has no vote");
+    Ok(())
+}
+
+#[test]
+fn a_member_that_missed_the_founding_votes_only_after_its_admission() -> Result<(), Violation> {
+    admits_a_late_voter::<RaftAdapter>()?;
+    admits_a_late_voter::<PaxosAdapter>()?;
+    admits_a_late_voter::<TotemAdapter>()?;
+    admits_a_late_voter::<ZabAdapter>()
+}
+
 #[test]
 fn a_message_keeps_its_id_from_sending_to_delivery() -> Result<(), Violation> {
     let mut world = manual_simulation::<RaftAdapter>(InitialMembership::with_voters(3), 1);
