@@ -78,25 +78,10 @@ fn tasks_have_one_owner_and_members_find_each_other() {
     assert_marks(&coverage, &marks);
 }
 
-/// A client creates its znode and is paused. The znode is deleted manually, and another client
-/// takes the task. The first then reads its old response, and cannot know that it is outdated.
-#[test]
-fn a_paused_client_may_learn_late_that_it_owned_a_task() {
-    let seed = 20_270_104_000_165;
-    let coverage = campaign(seed..seed + 1, 1, |seed| recipe_options(seed, EngineKind::Raft, None));
-    assert_marks(&coverage, &[("task begun after its successor", 1)]);
-}
-
 #[test]
 #[ignore = "long"]
 fn members_pass_a_barrier_together() {
     assert!(seeds(60, EngineKind::Zab, "barriers").marks["held"] > 1000);
-}
-
-#[test]
-fn a_recipe_creates_its_path_again_if_a_container_is_deleted_meanwhile() {
-    let seed = 20_270_105_000_564;
-    campaign(seed..seed + 1, 1, |seed| recipe_options(seed, EngineKind::Totem, None));
 }
 
 #[test]

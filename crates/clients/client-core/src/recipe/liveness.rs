@@ -4,8 +4,9 @@
 //! Sessions are expired by the leader. A server that has lost contact with the leader still
 //! responds to pings and reads for a few ticks, but the leader learns nothing about that server's
 //! clients during that time. Therefore, only a response that involved the leader proves that the
-//! session is alive. The connect response is the first such proof. After that, the client sends
-//! `sync` requests in place of pings.
+//! session is alive. The creation of the session is the first such proof. After that, the client
+//! sends `sync` requests in place of pings. A resumption proves nothing, because a leader that has
+//! been replaced still accepts it.
 //!
 //! In addition, the leader learns of a client's activity only with the next heartbeat. A client
 //! that was silent until its session had nearly expired can therefore get a response and still lose
@@ -16,16 +17,23 @@ use crate::session::Session;
 use base::Time;
 
 /// What the client knows about when the leader last saw its activity.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(super) struct SessionLiveness {
     until: Time,
     /// The `sync` request in flight: when it was sent, and whether its response will prove that the
     /// session is alive.
     sync_in_flight: Option<(Time, bool)>,
     next: Time,
+    /// Whether the session exists, so that the next connection resumes it.
+    is_created: bool,
 }
 
 impl SessionLiveness {
+    pub(super) fn new(session: &Session) -> SessionLiveness {
+        let is_created = session.identity().session_id != 0;
+        SessionLiveness { until: Time::ZERO, sync_in_flight: None, next: Time::ZERO, is_created }
+    }
+
     /// The time until which the session is certainly alive.
     pub(super) fn alive_until(&self) -> Time {
         self.until
@@ -36,9 +44,13 @@ impl SessionLiveness {
         self.sync_in_flight.is_none().then_some(self.next)
     }
 
-    /// Records that a server has opened or resumed the session. Both operations involve the leader.
+    /// Records that a server has created or resumed the session.
     pub(super) fn on_connected(&mut self, session: &Session) {
-        self.until = self.until.max(session.certain_until());
+        if std::mem::replace(&mut self.is_created, true) {
+            self.next = Time::ZERO;
+        } else {
+            self.until = session.certain_until();
+        }
     }
 
     /// Records that a sync is being sent.
@@ -61,18 +73,42 @@ impl SessionLiveness {
 
 #[cfg(test)]
 mod tests {
-    use super::SessionLiveness;
+    use super::{Session, SessionLiveness};
     use crate::{Config, ConnectString};
     use base::Time;
     use std::time::Duration;
 
-    #[test]
-    fn a_sync_is_proof_only_if_sent_well_before_expiry() {
-        let at = |ms| Time::ZERO + Duration::from_millis(ms);
+    fn at(ms: u64) -> Time {
+        Time::from_millis(ms)
+    }
+
+    /// A session that last heard from a server at `now`.
+    fn session_at(now: Time, session_id: i64) -> Session {
         let mut config = Config::new("a".parse::<ConnectString>().unwrap());
         config.session_timeout = Duration::from_secs(4);
-        let session = super::Session::new(config, at(0));
-        let mut liveness = SessionLiveness::default();
+        config.resume.session_id = session_id;
+        Session::new(config, now)
+    }
+
+    #[test]
+    fn a_resumption_is_no_proof_and_makes_a_sync_due() {
+        let (created, resumed) = (session_at(at(0), 0), session_at(at(1500), 7));
+        let mut liveness = SessionLiveness::new(&created);
+        liveness.on_connected(&created);
+        liveness.on_sync_sent(at(1000), &created);
+        liveness.on_sync_reply(false, &created);
+        liveness.on_connected(&resumed);
+        assert_eq!((liveness.alive_until(), liveness.next_sync_at()), (at(3920), Some(at(0))));
+
+        let mut in_another_process = SessionLiveness::new(&resumed);
+        in_another_process.on_connected(&resumed);
+        assert_eq!(in_another_process.alive_until(), at(0));
+    }
+
+    #[test]
+    fn a_sync_is_proof_only_if_sent_well_before_expiry() {
+        let session = session_at(at(0), 0);
+        let mut liveness = SessionLiveness::new(&session);
         liveness.on_connected(&session);
         assert_eq!(liveness.alive_until(), at(3920));
         liveness.on_sync_sent(at(1000), &session);

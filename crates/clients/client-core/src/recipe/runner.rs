@@ -82,10 +82,10 @@ impl RecipeRunner {
     pub fn new(session: Session) -> RecipeRunner {
         let (running, inputs) = (BTreeMap::new(), VecDeque::new());
         RecipeRunner {
+            liveness: SessionLiveness::new(&session),
             session,
             running,
             is_session_in_doubt: false,
-            liveness: SessionLiveness::default(),
             pending_inputs: inputs,
         }
     }

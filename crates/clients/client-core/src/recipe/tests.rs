@@ -1,5 +1,6 @@
 //! Contenders in one lock queue: at most one holds the lock, and no waiter starves.
 
+use super::async_recipe::AsyncRecipe;
 use super::harness::server::children_excerpt;
 use super::harness::{Harness, Scenario, run_seeds};
 use super::{
@@ -9,7 +10,7 @@ use super::{
 use crate::{Error, MultiWriteOp, Reply, Request};
 use bytes::Bytes;
 use proptest::prelude::*;
-use wire::{Acl, Stat};
+use wire::{Acl, ErrorCode, Stat};
 
 const PARENT: &str = "/a/line";
 
@@ -206,4 +207,21 @@ fn the_lock_is_exclusive_and_no_waiter_starves() {
     let coverage = run_seeds(4000, 400, MutexScenario::default);
     let reached = [coverage.held, coverage.doubtful, coverage.stopped, coverage.unknown];
     assert!(reached.iter().all(|mark| *mark > 400), "{coverage:?}");
+}
+
+#[test]
+fn a_recipe_creates_its_path_again_if_a_container_is_deleted_meanwhile() {
+    let mut recipe = AsyncRecipe::new(|context| async move {
+        assert_eq!(context.ensure_path("/a/b", &Bytes::new(), &Acl::open()).await, Ok(()));
+        RecipeUpdate::Done
+    });
+    let mut outputs = Vec::new();
+    recipe.handle(RecipeInput::Begun, &mut outputs);
+    let container_deleted = [ErrorCode::NodeExists, ErrorCode::NoNode].map(Error::Refused).map(Err);
+    let created = ["/a", "/a/b"].map(|path| Ok(Reply::Path(path.to_owned())));
+    for reply in container_deleted.into_iter().chain(created) {
+        let RecipeOutput::Ask(id, _) = outputs.remove(0) else { panic!("it must send a create") };
+        recipe.handle(RecipeInput::Answered(id, reply), &mut outputs);
+    }
+    assert_eq!(outputs, [RecipeOutput::Tell(RecipeUpdate::Done), RecipeOutput::Over]);
 }

@@ -5,6 +5,10 @@
 //! pings must be sent after the read arrived. If a quorum responds to them, this proves that no
 //! later leader was established when the read arrived. Reads that arrive while a round is in flight
 //! share the next round.
+//!
+//! A `sync` waits for such a round too, once its proposals are committed. Deviation: ZooKeeper's
+//! leader answers it alone (ZK-2136). A lock holder treats the response as proof that its session
+//! is alive, while a later leader may already have expired that session.
 
 use super::peers::LearnerStage;
 use super::{LeaderPhase, LeaderState};
@@ -22,7 +26,7 @@ pub(super) struct PendingReads {
     /// Pending `sync` requests, each with the last zxid that had been proposed when the request
     /// arrived. A request waits until its zxid is committed.
     awaiting_commit: VecDeque<(RequestTag, Zxid)>,
-    /// Pending linearizable reads, each with a zxid and a ping round. Once a quorum has responded
+    /// Pending reads of both levels, each with a zxid and a ping round. Once a quorum has responded
     /// to that round, any member that has applied the zxid can serve the read.
     awaiting_round: VecDeque<(RequestTag, Zxid, u64)>,
     /// The last round of pings that was sent.
@@ -69,7 +73,7 @@ impl LeaderState {
         while let Some((tag, at_least)) =
             reads.awaiting_commit.pop_front_if(|(_, at)| *at <= committed)
         {
-            out.push(Output::ReadReady { context: tag, at_least });
+            reads.awaiting_round.push_back((tag, at_least, reads.round + 1));
         }
         if reads.awaiting_round.is_empty() {
             return;

@@ -315,3 +315,43 @@ impl RecipeProgram for TaskSharingProgram {
         format!("{:?}", self.clients[at])
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::{ProgramContext, RecipeProgram, StepResult, TaskClient, TaskSharingProgram};
+    use base::Rng;
+    use client_core::RecipeUpdate;
+    use std::collections::BTreeMap;
+    use std::time::Duration;
+
+    /// A task's znode is deleted manually at zxid 15, and another client takes the task with the
+    /// token 20. Then a paused client learns that it has created the znode with this token.
+    fn learn_late_of_own_znode(token: i64) -> StepResult {
+        let mut cx = ProgramContext {
+            rng: &mut Rng::new(0),
+            pace: Duration::from_secs(1),
+            have_faults_ended: false,
+            has_even_clocks: true,
+            surely_alive: vec![true],
+            decided_zxid: 15,
+            last_id: &mut 0,
+            commands: Vec::new(),
+            marks: Vec::new(),
+        };
+        let clients = vec![TaskClient::default()];
+        let mut program =
+            TaskSharingProgram { clients, store: [20, 0, 0, 0, 0], deletions: BTreeMap::new() };
+        let claim = program.start_claim("/task".to_owned(), &mut cx);
+        let id = claim.id;
+        program.clients[0].tasks.insert(0, claim);
+        program.record_manual_delete("/task", &cx);
+        let held = RecipeUpdate::HeldAll { paths: vec!["/task".to_owned()], token };
+        program.on_recipe_event(0, id, held, &mut cx)
+    }
+
+    #[test]
+    fn an_outdated_token_is_excused_only_if_its_znode_may_have_been_deleted() {
+        assert!(learn_late_of_own_znode(15).is_ok());
+        assert!(learn_late_of_own_znode(16).is_err());
+    }
+}
