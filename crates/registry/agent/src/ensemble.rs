@@ -20,6 +20,7 @@ mod skip_acl;
 
 pub(crate) use error::EnsembleError;
 pub(crate) use keys_home::{AbsentNodes, KeysHome};
+pub(crate) use response_memory::ResponseMemory;
 pub use skip_acl::check_ensemble_acls;
 
 use crate::acl_passes::AclPasses;
@@ -30,7 +31,6 @@ use agent_core::{ForwardedPresence, SessionExpiryTracker};
 use consul::kv::{Operation, SessionRecord, ZnodeLayout};
 use consul::{ApiResponse, EnsembleAction, EnsembleRequest};
 use quorate_client::{Builder, Client, Error};
-use response_memory::ResponseMemory;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;

@@ -17,8 +17,8 @@ pub(crate) enum EnsembleError {
     #[error("these keys hold more than {0} MiB: request fewer keys, or only their names")]
     TooMuch(usize),
     #[error(
-        "not enough memory to list these keys: request fewer keys, or raise the memory limit of \
-         the agents that use the ensemble"
+        "not enough memory to list these keys: request fewer keys, wait until other clients have \
+         read their lists, or raise the memory limit of the agents"
     )]
     NoMemory,
     #[error("a transaction of {0} bytes is too large: it writes more than 1 MiB")]

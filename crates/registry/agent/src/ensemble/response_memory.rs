@@ -20,7 +20,7 @@ use tokio::time::{Instant, timeout_at};
 
 /// The memory for responses.
 #[derive(Debug)]
-pub(super) struct ResponseMemory {
+pub(crate) struct ResponseMemory {
     has_spare_memory: fn(usize) -> bool,
     reserved_bytes: AtomicUsize,
     /// The number of [`LargeResponse`]s.
@@ -31,7 +31,7 @@ pub(super) struct ResponseMemory {
 
 /// One request's part of the [`ResponseMemory`].
 #[derive(Debug)]
-pub(super) struct MemoryReservation {
+pub(crate) struct MemoryReservation {
     memory: Arc<ResponseMemory>,
     /// A deletion is the way out of a shortage, so it is never refused.
     is_deletion: bool,
@@ -52,7 +52,7 @@ struct CountedBody {
 }
 
 impl ResponseMemory {
-    pub(super) fn new(has_spare_memory: fn(usize) -> bool) -> Arc<ResponseMemory> {
+    pub(crate) fn new(has_spare_memory: fn(usize) -> bool) -> Arc<ResponseMemory> {
         Arc::new(ResponseMemory {
             has_spare_memory,
             reserved_bytes: AtomicUsize::new(0),
@@ -70,6 +70,19 @@ impl ResponseMemory {
             unreserved_bytes: 0,
             large_response: None,
         }
+    }
+
+    /// Reserves the memory for a body that a server is about to send to this agent.
+    pub(crate) async fn reserve_body(
+        self: &Arc<Self>,
+        length: usize,
+    ) -> Result<MemoryReservation, EnsembleError> {
+        let attempt = || async {
+            let mut reservation = self.reservation(&[]);
+            reservation.add(length)?;
+            Ok(reservation)
+        };
+        self.retry_until_it_fits(attempt).await
     }
 
     /// Repeats an attempt that lacks memory, for as long as other responses hold some.
@@ -114,22 +127,30 @@ impl MemoryReservation {
 
     /// Builds the response, and ends the reservation.
     pub(super) async fn build_response(
-        mut self,
+        self,
         build: impl FnOnce() -> ApiResponse + Send + 'static,
     ) -> ApiResponse {
-        let Some(large_response) = self.large_response.take() else { return build() };
+        if self.large_response.is_none() {
+            return build();
+        }
         // The other thread goes on if the request is cancelled, so it owns the reservation.
         let build_and_release = move || {
             let response = build();
-            drop(self);
-            let body = CountedBody { body: response.body, _response: large_response };
-            ApiResponse { body: Bytes::from_owner(body), ..response }
+            ApiResponse { body: self.finish(response.body), ..response }
         };
         // This thread also serves gossip or other requests. If encoding stalled it, the other agents
         // would declare this one failed.
         match spawn_blocking(build_and_release).await {
             Ok(response) => response,
             Err(error) => ApiResponse::text(500, &format!("cannot build the response: {error}")),
+        }
+    }
+
+    /// Ends the reservation. Other requests can wait for the returned body to be sent.
+    pub(crate) fn finish(mut self, body: Bytes) -> Bytes {
+        match self.large_response.take() {
+            Some(response) => Bytes::from_owner(CountedBody { body, _response: response }),
+            None => body,
         }
     }
 

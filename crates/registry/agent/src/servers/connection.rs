@@ -89,16 +89,13 @@ impl ServerConnection {
         Ok(())
     }
 
+    /// The caller must receive the response's long body next, or drop the connection.
     pub(super) async fn call(&mut self, request: &ServerRequest) -> io::Result<ServerResponse> {
         self.send(request).await?;
-        let mut response = self.receive(RESPONSE_MAX_BYTES).await?;
-        if let ServerResponse::Http { long_body_bytes, long_body, .. } = &mut response {
-            *long_body = self.receive_long_body(*long_body_bytes).await?.into();
-        }
-        Ok(response)
+        self.receive(RESPONSE_MAX_BYTES).await
     }
 
-    async fn receive_long_body(&mut self, length: usize) -> io::Result<Vec<u8>> {
+    pub(super) async fn receive_long_body(&mut self, length: usize) -> io::Result<Vec<u8>> {
         if length > RESPONSE_MAX_BYTES as usize {
             return Err(io::Error::other(format!("a body of {length} bytes is too long")));
         }

@@ -6,10 +6,11 @@
 mod acl_copy;
 mod sessions;
 
-use super::connection::ServerDialer;
+use super::connection::{ServerConnection, ServerDialer};
 use super::requests::{ServerRequest, ServerResponse};
 use crate::acl_passes::AclPasses;
 use crate::cluster_view::{ClusterWatch, KnownServer};
+use crate::ensemble::ResponseMemory;
 use crate::host::GossipHost;
 use crate::options::AgentOptions;
 use crate::peer_requests::ForwardedHttpRequest;
@@ -36,6 +37,7 @@ struct ForwarderInner {
     rotation: Mutex<ServerRotation>,
     acl_passes: AclPasses<()>,
     sessions: sessions::CheckedSessions,
+    response_memory: Arc<ResponseMemory>,
     /// The agent's own `session_grace`. Without it the servers' applies.
     session_grace: Option<Duration>,
 }
@@ -70,6 +72,7 @@ impl Forwarder {
             rotation: Mutex::new(ServerRotation::new(position)),
             acl_passes: AclPasses::default(),
             sessions: sessions::CheckedSessions::default(),
+            response_memory: ResponseMemory::new(options.has_spare_memory),
             session_grace: options.config.quorate.session_grace,
         }));
         if has_seen_servers || options.config.quorate.embedded_ensemble {
@@ -153,7 +156,7 @@ impl Forwarder {
         let mut failure = ForwardError::Unreachable("this agent has not found a server".to_owned());
         for position in order {
             let server = &view.servers[position];
-            let mut connection = match self.0.dialer.connect(server.address).await {
+            let connection = match self.0.dialer.connect(server.address).await {
                 Ok(connection) => connection,
                 Err(error) => {
                     failure = failure.or_unreachable(server, &error);
@@ -161,14 +164,11 @@ impl Forwarder {
                 }
             };
             let response = tokio::select! {
-                response = timeout(within, connection.call(request)) => {
+                response = timeout(within, self.exchange(server, connection, request)) => {
                     response.map_err(io::Error::from).flatten()
                 }
                 () = self.failure_of(server) => Err(io::Error::other("it has failed")),
             };
-            if response.is_ok() {
-                self.0.dialer.release(server.address, connection);
-            }
             match response {
                 Ok(result @ (ServerResponse::Done(_) | ServerResponse::Http { .. })) => {
                     self.lock_rotation().prefer(position);
@@ -189,6 +189,28 @@ impl Forwarder {
             }
         }
         Err(failure)
+    }
+
+    /// Sends a request to one server, and receives its whole response.
+    async fn exchange(
+        &self,
+        server: &KnownServer,
+        mut connection: ServerConnection,
+        request: &ServerRequest,
+    ) -> io::Result<ServerResponse> {
+        let mut response = connection.call(request).await?;
+        if let ServerResponse::Http { long_body_bytes, long_body, .. } = &mut response {
+            // A write has been executed by now, so its response is never refused.
+            let length_to_reserve = if request.is_read() { *long_body_bytes } else { 0 };
+            let reservation = match self.0.response_memory.reserve_body(length_to_reserve).await {
+                Ok(reservation) => reservation,
+                Err(error) => return Ok(ServerResponse::Failed(format!("this agent has {error}"))),
+            };
+            let body = connection.receive_long_body(*long_body_bytes).await?;
+            *long_body = reservation.finish(body.into());
+        }
+        self.0.dialer.release(server.address, connection);
+        Ok(response)
     }
 
     /// Completes when gossip gives up on a server that it has counted as alive. A dead host closes no

@@ -1,4 +1,4 @@
-//! Servers under a memory limit.
+//! Agents under a memory limit.
 
 use super::Agent;
 use super::access::status;
@@ -8,8 +8,8 @@ use std::process::Command;
 
 const REFUSAL: &str = "not enough memory to list";
 
-/// Sets `ulimit -d` so that the server has this much to spare, and waits until it knows that.
-fn limit_spare_memory(agent: &Agent, spare_mib: u64) {
+/// Sets `ulimit -d` so that the agent has this much to spare. Returns the limit.
+fn set_spare_memory(agent: &Agent, spare_mib: u64) -> u64 {
     let child = agent.child.as_ref().unwrap();
     let status = std::fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap();
     let line = status.lines().find(|line| line.starts_with("VmData:")).unwrap();
@@ -17,20 +17,55 @@ fn limit_spare_memory(agent: &Agent, spare_mib: u64) {
     let bytes = ((used_kib << 10) + (spare_mib << 20)) / 8 * 10;
     let limit = Rlimit { current: Some(bytes), maximum: None };
     prlimit(Some(Pid::from_child(child)), Resource::Data, limit).unwrap();
-    agent.logs(&format!("memory budget bytes={bytes}"));
+    bytes
+}
+
+/// Also waits until the server's member knows the limit.
+fn limit_spare_memory(server: &Agent, spare_mib: u64) {
+    let bytes = set_spare_memory(server, spare_mib);
+    server.logs(&format!("memory budget bytes={bytes}"));
+}
+
+fn start_with_a_limit(agent: &mut Agent) {
+    let script = "ulimit -S -d 1000000; exec \"$0\" agent -config-dir conf";
+    agent.spawn(Command::new("sh").args(["-c", script, env!("CARGO_BIN_EXE_quorate")]));
+}
+
+/// Stores 200 keys with 20 MiB in all, and returns the value of each.
+fn store_large_keys(agent: &Agent) -> String {
+    agent.shows("kv/a", "HTTP/1.1 404", true);
+    let value = "v".repeat(100 << 10);
+    for number in 0..200 {
+        agent.put(&format!("kv/large/{number}"), &value);
+    }
+    value
+}
+
+#[test]
+fn a_forwarding_agent_refuses_a_list_that_it_has_no_memory_for() {
+    let mut server = new_server("s", 1, KEY);
+    server.start();
+    let mut client = Agent::new("c", &format!("{KEY}{}", server.join()));
+    start_with_a_limit(&mut client);
+    let value = store_large_keys(&server);
+    client.shows("kv/a", "HTTP/1.1 404", true);
+
+    set_spare_memory(&client, 10);
+    let response = client.get("kv/large/?recurse");
+    assert!(response.contains(&format!("this agent has {REFUSAL}")), "{response:.500}");
+    assert!(client.get("kv/large/7?raw").ends_with(&value));
+
+    set_spare_memory(&client, 50);
+    assert_eq!(client.get("kv/large/?recurse").matches("\"Key\"").count(), 200);
 }
 
 #[test]
 fn a_large_list_is_served_or_refused_but_never_ends_the_server() {
     let mut server = new_server("s", 1, KEY);
-    let script = "ulimit -S -d 1000000; exec \"$0\" agent -config-dir conf";
-    server.spawn(Command::new("sh").args(["-c", script, env!("CARGO_BIN_EXE_quorate")]));
+    start_with_a_limit(&mut server);
     let client = Agent::started("c", &format!("{KEY}{}", server.join()));
     client.shows("kv/a", "HTTP/1.1 404", true);
-    let value = "v".repeat(100 << 10);
-    for number in 0..200 {
-        server.put(&format!("kv/large/{number}"), &value);
-    }
+    let value = store_large_keys(&server);
 
     limit_spare_memory(&server, 15);
     for agent in [&server, &client] {
