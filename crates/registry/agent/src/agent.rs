@@ -7,7 +7,7 @@ use crate::dispatcher::PeerRequestDispatcher;
 use crate::dns_server::DnsServer;
 use crate::host::GossipHost;
 use crate::http_api::HttpApi;
-use crate::key_store::KeyStore;
+use crate::key_store::{self, KeyStore};
 use crate::options::AgentOptions;
 use crate::servers::{MemberFailure, ServerAcceptor, ServerEndpoint};
 use crate::settings::ReloadableSettings;
@@ -67,6 +67,7 @@ impl Agent {
     /// If a setting, a port, an address, a name or a directory cannot be used.
     pub async fn start(mut options: AgentOptions) -> Result<Agent, StartError> {
         options.validate()?;
+        key_store::require_no_external_keys(&options)?;
         let ReloadableSettings { core, name_server, recursors } = options.reloadable_settings()?;
         let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
         let server =

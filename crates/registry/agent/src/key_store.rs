@@ -5,8 +5,9 @@ use crate::cluster_view::ClusterWatch;
 use crate::ensemble::EnsembleClient;
 use crate::host::GossipHost;
 use crate::options::AgentOptions;
-use crate::servers::{EmbeddedMember, Forwarder};
+use crate::servers::{EmbeddedMember, Forwarder, member_config_path};
 use crate::start::StartError;
+use crate::store;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
@@ -33,6 +34,7 @@ impl KeyStore {
         }
         let ensemble = EnsembleClient::start(options, host.clone())?;
         if !options.is_server() {
+            record_external_ensemble(&host);
             return Ok(KeyStore::External(ensemble));
         }
         let member = EmbeddedMember::start(options, host, cluster, ensemble, control_requests)?;
@@ -105,6 +107,27 @@ impl KeyStore {
             KeyStore::Servers(forwarder) => forwarder.end_own_sessions().await,
         }
     }
+}
+
+fn record_external_ensemble(host: &GossipHost) {
+    if let Some(dir) = host.data_dir()
+        && let Err(error) = dir.save_external_ensemble()
+    {
+        tracing::warn!(%error, "cannot record that this agent has an external ensemble");
+    }
+}
+
+/// Refuses to make a server of an agent whose keys are in an external ensemble. The servers would
+/// found an empty one, in which every key is missing and every lock is free.
+pub(crate) fn require_no_external_keys(options: &AgentOptions) -> Result<(), StartError> {
+    let Some(directory) = options.data.as_ref().filter(|_| options.is_server()) else {
+        return Ok(());
+    };
+    let file = store::external_ensemble_file(directory);
+    if file.exists() && !member_config_path(directory).exists() {
+        return Err(StartError::ExternalKeys(file.display().to_string()));
+    }
+    Ok(())
 }
 
 /// Discovery must not wait long for a quorum.

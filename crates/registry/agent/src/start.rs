@@ -50,6 +50,13 @@ pub enum StartError {
     /// The ensemble's connect string is invalid.
     #[error("the ensemble {0:?}: {1}")]
     Ensemble(String, quorate_client::ConnectStringError),
+    /// An agent that has used an external ensemble is to become a server. Has the file that says so.
+    #[error(
+        "this agent has kept its keys, sessions and tokens in an external ensemble, and servers \
+         start without them: keep --ensemble, or save the keys with `consul kv export` and then \
+         remove {0}"
+    )]
+    ExternalKeys(String),
     /// A setting is invalid. The text names its file and line, or its key.
     #[error("{0}")]
     Invalid(String),

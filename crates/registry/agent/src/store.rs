@@ -100,6 +100,10 @@ impl DataDir {
         self.replace_file(HAS_SERVERS_FILE, b"")
     }
 
+    pub(crate) fn save_external_ensemble(&self) -> io::Result<()> {
+        self.replace_file(EXTERNAL_ENSEMBLE_FILE, b"")
+    }
+
     /// The agent's copy of the ACLs in the ensemble.
     pub(crate) fn load_acl_copy(&self, datacenter: &str) -> Option<StoredAcls> {
         self.read_optional_file(ACLS_FILE, |bytes| StoredAcls::decode_copy(datacenter, bytes))
@@ -141,6 +145,11 @@ pub(crate) fn own_directory(given: &Path) -> PathBuf {
     if is_consuls { dir_in_consul_data_dir(given) } else { given.to_owned() }
 }
 
+/// The file that exists if the agent with this directory has used an external ensemble.
+pub(crate) fn external_ensemble_file(given: &Path) -> PathBuf {
+    own_directory(given).join(EXTERNAL_ENSEMBLE_FILE)
+}
+
 /// The directory that the agent uses inside Consul's data directory. This is a subdirectory,
 /// because some of the agent's files have the same names as Consul's, and Consul's files must stay
 /// usable for a rollback. If `data_dir` already belongs to a Quorate agent, it is used directly.
@@ -160,6 +169,7 @@ const REGISTRY_FILE: &str = "registry";
 const OWN_RECORDS_FILE: &str = "own";
 const ACLS_FILE: &str = "acls";
 const HAS_SERVERS_FILE: &str = "has-servers";
+const EXTERNAL_ENSEMBLE_FILE: &str = "has-external-ensemble";
 const CHECKS_FILE: &str = "checks";
 
 #[cfg(test)]

@@ -63,8 +63,9 @@ fn choose_founders(
     }
     if let Some(agent) = &view.agent_with_other_store {
         return Err(format!(
-            "the agent {agent} has an ensemble of its own, or runs an earlier release: restart it \
-             with this release and without --ensemble, or remove it with `quorate agent force-leave`"
+            "the agent {agent} has an ensemble of its own, or runs an earlier release. Servers start \
+             without its keys and tokens: save those, then restart it with this release and without \
+             --ensemble, or remove it with `quorate agent force-leave`"
         ));
     }
     let Some(expected) = own.expected else {

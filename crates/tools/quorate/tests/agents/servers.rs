@@ -364,3 +364,20 @@ fn keys_never_get_two_homes() {
     assert!(as_in_1_1.get("kv/a").contains("--embedded-ensemble"));
     assert!(as_in_1_1.run(&["agent", "validate", "conf"]).1.contains("--embedded-ensemble"));
 }
+
+#[test]
+fn an_agent_with_external_keys_becomes_a_server_only_after_the_operator_confirms() {
+    let ensemble = quorate_test::Server::start().unwrap();
+    let mut agent = Agent::new("a", "");
+    agent.start_with(&["--ensemble", &ensemble.address().to_string()]);
+    agent.put("kv/a", "");
+    agent.stop(Signal::TERM);
+    write_server_file(&agent, 1);
+    let (has_started, text) = agent.run(&["agent", "-config-dir", "conf"]);
+    assert!(!has_started && text.contains("`consul kv export`"), "{text}");
+
+    let (_, file) = text.trim_end().rsplit_once(" remove ").unwrap();
+    std::fs::remove_file(agent.path(file)).unwrap();
+    agent.start();
+    agent.shows("kv/a", "HTTP/1.1 404", true);
+}
