@@ -369,7 +369,7 @@ fn keys_never_get_two_homes() {
 fn an_agent_with_external_keys_becomes_a_server_only_after_the_operator_confirms() {
     let ensemble = quorate_test::Server::start().unwrap();
     let mut agent = Agent::new("a", "");
-    agent.start_with(&["--ensemble", &ensemble.address().to_string()]);
+    agent.start_with(&["--ensemble", ensemble.address()]);
     agent.put("kv/a", "");
     agent.stop(Signal::TERM);
     write_server_file(&agent, 1);
