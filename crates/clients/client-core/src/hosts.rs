@@ -5,11 +5,16 @@
 //! that the clients of a recovering ensemble do not all reconnect at once.
 
 use crate::Host;
-use base::Rng;
+use base::{Rng, Time};
 use std::time::Duration;
 
 /// The initial backoff after a round in which no server was reachable.
 const BACKOFF_MIN: Duration = Duration::from_millis(50);
+
+/// The shortest time that opening a connection may take.
+const DIAL_TIMEOUT_MIN: Duration = Duration::from_secs(1);
+/// It may take this many times as long as it did for the last stable connection.
+const DIAL_TIMEOUT_FACTOR: u32 = 4;
 
 /// The servers in the order in which they are tried, and the client's position in that list.
 #[derive(Clone, Debug)]
@@ -27,6 +32,11 @@ pub(crate) struct ServerRotation {
     /// The number of slow rounds since the last success. A round is slow if the handshake timed out
     /// with at least half of the servers.
     slow_rounds: u32,
+    dial_began: Time,
+    /// How long it took to open the last connection.
+    last_dial_duration: Duration,
+    /// Unlimited until a stable connection has shown how fast the network is.
+    dial_timeout: Duration,
     rng: Rng,
 }
 
@@ -46,6 +56,9 @@ impl ServerRotation {
             backoff: BACKOFF_MIN,
             handshake_timeouts: 0,
             slow_rounds: 0,
+            dial_began: Time::ZERO,
+            last_dial_duration: Duration::ZERO,
+            dial_timeout: Duration::MAX,
             rng,
         }
     }
@@ -62,6 +75,21 @@ impl ServerRotation {
         &self.hosts[(self.current + step) % self.hosts.len()]
     }
 
+    /// Records that a connection is being opened, and returns the deadline for that.
+    ///
+    /// A host that has vanished refuses no connection. Waiting for it for the whole handshake
+    /// timeout, after a failover that has already taken a while, would cost the client its locks.
+    pub(crate) fn begin_dial(&mut self, now: Time, timeout: Duration) -> Time {
+        self.dial_began = now;
+        now + self.dial_timeout.min(self.handshake_timeout(timeout))
+    }
+
+    /// Records that the connection is open, and returns the deadline for the handshake.
+    pub(crate) fn finish_dial(&mut self, now: Time, timeout: Duration) -> Time {
+        self.last_dial_duration = now.since(self.dial_began);
+        self.dial_began + self.handshake_timeout(timeout)
+    }
+
     /// The handshake timeout. As in ZooKeeper's clients, the session timeout is divided among the
     /// servers so that each can be tried.
     ///
@@ -69,15 +97,16 @@ impl ServerRotation {
     /// doubles, up to half of the session timeout. Without the doubling, a client of slow servers
     /// might never be served. A slow server can still process a connect request after the client
     /// has given up on it, and so take the session away from the client's next connection.
-    pub(crate) fn handshake_timeout(&self, timeout: Duration) -> Duration {
+    fn handshake_timeout(&self, timeout: Duration) -> Duration {
         let share = timeout / u32::try_from(self.hosts.len()).unwrap_or(u32::MAX);
         share.saturating_mul(2_u32.saturating_pow(self.slow_rounds)).min(timeout / 2).max(share)
     }
 
-    /// Records that the handshake with the current server timed out. The caller then calls
+    /// Records that the dial or the handshake timed out. The caller then calls
     /// [`ServerRotation::record_failure`].
     pub(crate) fn record_handshake_timeout(&mut self) {
         self.handshake_timeouts += 1;
+        self.dial_timeout = self.dial_timeout.saturating_mul(2);
     }
 
     /// Makes `host` the next to try.
@@ -106,6 +135,7 @@ impl ServerRotation {
     /// Records that the connection to the current server has been stable, and resets the backoff.
     pub(crate) fn record_success(&mut self) {
         (self.handshake_timeouts, self.slow_rounds) = (0, 0);
+        self.dial_timeout = (self.last_dial_duration * DIAL_TIMEOUT_FACTOR).max(DIAL_TIMEOUT_MIN);
         self.round_failures = 0;
         self.backoff = BACKOFF_MIN;
     }

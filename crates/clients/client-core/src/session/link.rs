@@ -31,7 +31,7 @@ impl Session {
         self.next_link += 1;
         self.phase = ConnectionPhase::Dialing(link);
         out.push(Output::Dial { link, host: self.hosts.advance().clone() });
-        self.timers.set(Timer::Handshake, now + self.hosts.handshake_timeout(self.timeout));
+        self.timers.set(Timer::Handshake, self.hosts.begin_dial(now, self.timeout));
     }
 
     /// Opens or resumes the session on a newly established connection.
@@ -40,6 +40,7 @@ impl Session {
             return;
         }
         self.phase = ConnectionPhase::Handshaking(link);
+        self.timers.set(Timer::Handshake, self.hosts.finish_dial(now, self.timeout));
         let identity = if self.seen_read_write { self.identity } else { SessionIdentity::NONE };
         let timeout_ms = self.config.session_timeout.as_millis();
         let mut bytes = vec![0; 4];

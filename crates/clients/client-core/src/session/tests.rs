@@ -354,6 +354,38 @@ fn hosts_share_the_time_to_connect_and_are_tried_in_turn() {
     assert!(fixture.session.deadline().unwrap() > fixture.now, "a round is followed by a wait");
 }
 
+/// Loses a stable connection that took `dial_ms` to open, and begins the next dial.
+fn redialing_after(dial_ms: u64) -> (SessionFixture, LinkId) {
+    let mut fixture = SessionFixture::new("a,b");
+    let (link, _) = fixture.wait(0).dialed();
+    fixture.now = fixture.now + Duration::from_millis(dial_ms);
+    fixture.give(Input::Connected { link });
+    fixture.answer(link, &welcome());
+    fixture.now = fixture.now + Duration::from_secs(1);
+    fixture.give(Input::Disconnected { link }).take();
+    let (link, _) = fixture.wait(0).dialed();
+    (fixture, link)
+}
+
+fn ms_until_deadline(fixture: &SessionFixture) -> u128 {
+    fixture.session.deadline().unwrap().since(fixture.now).as_millis()
+}
+
+#[test]
+fn a_reconnecting_client_soon_gives_up_a_vanished_host_and_then_grows_patient() {
+    let (mut fixture, vanished) = redialing_after(5);
+    assert!(fixture.wait(1000).take().contains(&Output::Hangup { link: vanished }));
+    assert_eq!(ms_until_deadline(&fixture), 2000);
+}
+
+#[test]
+fn a_slow_network_and_a_slow_server_keep_their_time_to_connect() {
+    assert_eq!(ms_until_deadline(&redialing_after(600).0), 2400);
+    let (mut fixture, link) = redialing_after(5);
+    fixture.give(Input::Connected { link });
+    assert_eq!(ms_until_deadline(&fixture), u128::from(T / 2));
+}
+
 #[test]
 fn watches_are_restored_before_queued_requests_and_report_missed_changes() {
     let (mut fixture, link) = SessionFixture::connected("a/app");
