@@ -88,7 +88,7 @@ pub(crate) async fn forward_to_consul(
 fn unavailable(cause: &str) -> ApiResponse {
     let text = format!(
         "No cluster leader: keys and locks are still Consul's, but {cause}. \
-         `quorate agent import-consul` takes them over"
+         `quorate agent import-consul` takes them over, or with --empty starts without them"
     );
     ApiResponse::text(500, &text)
 }
