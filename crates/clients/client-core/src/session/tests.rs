@@ -358,10 +358,10 @@ fn hosts_share_the_time_to_connect_and_are_tried_in_turn() {
 fn redialing_after(dial_ms: u64) -> (SessionFixture, LinkId) {
     let mut fixture = SessionFixture::new("a,b");
     let (link, _) = fixture.wait(0).dialed();
-    fixture.now = fixture.now + Duration::from_millis(dial_ms);
+    fixture.now += Duration::from_millis(dial_ms);
     fixture.give(Input::Connected { link });
     fixture.answer(link, &welcome());
-    fixture.now = fixture.now + Duration::from_secs(1);
+    fixture.now += Duration::from_secs(1);
     fixture.give(Input::Disconnected { link }).take();
     let (link, _) = fixture.wait(0).dialed();
     (fixture, link)
