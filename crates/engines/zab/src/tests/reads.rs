@@ -30,16 +30,16 @@ fn linearizable_read_takes_a_round_trip_to_a_quorum() {
 
 #[test]
 fn zk_2136_deposed_leader_serves_no_linearizable_read_and_no_sync() {
-    let mut cluster = Cluster::elected(3);
-    for follower in [1, 2] {
-        cluster.hold(3, follower, QUORUM);
-        cluster.hold(follower, 3, QUORUM);
+    for level in [ReadLevel::Linearizable, ReadLevel::Proposed] {
+        let mut cluster = Cluster::elected(3);
+        for follower in [1, 2] {
+            cluster.hold(3, follower, QUORUM);
+            cluster.hold(follower, 3, QUORUM);
+        }
+        let read = cluster.read(3, level);
+        cluster.advance_time(ms(30_000));
+        assert_eq!(cluster.read_at(3, read), None, "{level:?}");
     }
-    let read = cluster.read(3, ReadLevel::Linearizable);
-    let sync = cluster.read(3, ReadLevel::Proposed);
-    cluster.advance_time(ms(30_000));
-    assert_eq!(cluster.read_at(3, read), None);
-    assert_eq!(cluster.read_at(3, sync), None);
 }
 
 #[test]
