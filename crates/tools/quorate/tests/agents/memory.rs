@@ -14,7 +14,9 @@ fn set_spare_memory(agent: &Agent, spare_mib: u64) -> u64 {
     let status = std::fs::read_to_string(format!("/proc/{}/status", child.id())).unwrap();
     let line = status.lines().find(|line| line.starts_with("VmData:")).unwrap();
     let used_kib: u64 = line.split_whitespace().nth(1).unwrap().parse().unwrap();
-    let bytes = ((used_kib << 10) + (spare_mib << 20)) / 8 * 10;
+    // With the portable implementation, the agent counts its resident memory instead.
+    let counted = platform::process_memory(child.id()).unwrap().mapped_data;
+    let bytes = (counted.max(used_kib << 10) + (spare_mib << 20)) / 8 * 10;
     let limit = Rlimit { current: Some(bytes), maximum: None };
     prlimit(Some(Pid::from_child(child)), Resource::Data, limit).unwrap();
     bytes
