@@ -80,7 +80,8 @@ impl ServingRole {
 pub enum ReadLevel {
     /// The read sees everything that the primary has proposed so far. This is ZooKeeper's `sync`.
     /// The result can be stale, unless the engine also confirms that the primary has not been
-    /// replaced, as ZAB, Raft and Paxos do. This level is not used with engines in which all members propose.
+    /// replaced, as ZAB, Raft and Paxos do. This level is not used with engines in which all
+    /// members propose.
     Proposed,
     /// The read sees everything that any member committed before the read was requested. The engine
     /// must confirm that no other member has become primary, which takes a round trip to a quorum
