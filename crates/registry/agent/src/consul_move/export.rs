@@ -37,12 +37,19 @@ impl std::fmt::Debug for ConsulExport {
     }
 }
 
+/// Sends a GET request for this path. Returns the response's `X-Consul-Index`, if it has one.
+type ReadIndex<'a> = &'a (dyn Fn(&str) -> Result<Option<u64>, String> + Sync);
+
 /// Waits until the operator has stopped the other servers of Consul's leader, and then reads it. A
 /// single server is made to leave instead. `say` tells the operator what to do.
 ///
 /// # Errors
 /// If Consul refuses the token, or has data that agents cannot store. It has not been stopped then.
-pub fn export_consul(consul: SendRequest<'_>, say: &dyn Fn(&str)) -> Result<ConsulExport, String> {
+pub fn export_consul(
+    consul: SendRequest<'_>,
+    read_index: ReadIndex<'_>,
+    say: &dyn Fn(&str),
+) -> Result<ConsulExport, String> {
     let has_acls = require_management_token(consul)?;
     let leader: String = read(consul, "/v1/status/leader")?;
     if get_json(consul, "/v1/agent/self")?["Stats"]["consul"]["leader"] != "true" {
@@ -67,11 +74,11 @@ pub fn export_consul(consul: SendRequest<'_>, say: &dyn Fn(&str)) -> Result<Cons
         };
         reader.read(stale, read_keys_in_batches(stale)?)?;
     } else {
-        if !reader.read_and_watch(consul, "3s")? {
+        if !reader.read_and_watch(consul, read_index, "3s")? {
             return Err(format!("keys keep changing, and Consul has one server: {QUIET_EXPORT}"));
         }
         say("Consul has one server, which leaves now.");
-        read_while_leaving(consul, &mut reader)?;
+        read_while_leaving(consul, read_index, &mut reader)?;
     }
     Ok(reader.export)
 }
@@ -128,13 +135,18 @@ impl StateReader {
 
     /// Reads the state, and waits for a change of a key. Returns whether none came before Consul
     /// closed the connection or ended the wait.
-    fn read_and_watch(&mut self, consul: SendRequest<'_>, wait: &str) -> Result<bool, String> {
-        let agent = get_json(consul, "/v1/agent/self")?;
-        let index = agent["Stats"]["raft"]["applied_index"].as_str().ok_or("no Raft index")?;
+    fn read_and_watch(
+        &mut self,
+        consul: SendRequest<'_>,
+        read_index: ReadIndex<'_>,
+        wait: &str,
+    ) -> Result<bool, String> {
+        // The index is read first, so any write that the keys may lack changes it.
+        let index = read_index("/v1/kv/?keys")?.ok_or("Consul's response has no index")?;
         // A server that is leaving has no time for many requests.
         self.read(consul, parse_list(consul(Method::GET, "/v1/kv/?recurse", "")?)?)?;
-        match consul(Method::GET, &format!("/v1/kv/?recurse&wait={wait}&index={index}"), "") {
-            Ok(response) => Ok(parse_list::<ConsulKey>(response)? == self.export.keys),
+        match read_index(&format!("/v1/kv/?keys&wait={wait}&index={index}")) {
+            Ok(later) => Ok(later == Some(index)),
             Err(_) => Ok(true),
         }
     }
@@ -193,13 +205,17 @@ fn refuses_connections(address: &str) -> bool {
 
 /// A single server that leaves refuses all new requests for `leave_drain_time`, even stale reads,
 /// and then exits. A blocking query from before that time shows whether the last read was final.
-fn read_while_leaving(consul: SendRequest<'_>, reader: &mut StateReader) -> Result<(), String> {
+fn read_while_leaving(
+    consul: SendRequest<'_>,
+    read_index: ReadIndex<'_>,
+    reader: &mut StateReader,
+) -> Result<(), String> {
     std::thread::scope(|scope| {
         let leave = scope.spawn(|| consul(Method::PUT, "/v1/agent/leave", ""));
         let is_serving = || matches!(consul(Method::GET, "/v1/kv/quorate", ""), Ok((200 | 404, _)));
         let mut is_final = false;
         while !leave.is_finished() && is_serving() {
-            is_final = reader.read_and_watch(consul, "15s") == Ok(true);
+            is_final = reader.read_and_watch(consul, read_index, "15s") == Ok(true);
         }
         match leave.join().expect("the request does not panic")? {
             (200, _) if is_final => Ok(()),
@@ -244,8 +260,32 @@ mod tests {
             Ok((200, body.to_string()))
         };
         let said = RefCell::new(Vec::new());
-        let result = export_consul(&respond, &|line| said.borrow_mut().push(line.to_owned()));
+        let result = export_consul(&respond, &|_| Ok(Some(1)), &|line| {
+            said.borrow_mut().push(line.to_owned())
+        });
         (said.into_inner(), result.unwrap_err())
+    }
+
+    /// The watch then ends at once with the keys that were read, although Consul is not quiet.
+    #[test]
+    fn a_single_server_does_not_leave_if_a_key_changed_during_the_read() {
+        let respond = |_, path: &str, _: &str| {
+            let body = match path {
+                "/v1/agent/leave" => return Err("Consul has left".to_owned()),
+                "/v1/acl/token/self" => return Ok((401, String::new())),
+                "/v1/status/leader" => json!("10.0.0.1:8300"),
+                "/v1/status/peers" => json!(["10.0.0.1:8300"]),
+                "/v1/agent/self" => json!({ "Stats": { "consul": { "leader": "true" } } }),
+                _ => json!([]),
+            };
+            Ok((200, body.to_string()))
+        };
+        for (later, expected) in [(8, "keys keep changing"), (7, "Consul has left")] {
+            let read_index =
+                |path: &str| Ok(Some(if path.contains("index=7") { later } else { 7 }));
+            let error = export_consul(&respond, &read_index, &|_| ()).unwrap_err();
+            assert!(error.contains(expected), "{error}");
+        }
     }
 
     #[test]

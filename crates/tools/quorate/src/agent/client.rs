@@ -223,13 +223,34 @@ pub(super) fn send_request(
     path: &str,
     body: &str,
 ) -> Result<(u16, String), String> {
-    let request = Request::builder().method(method).uri(path).body(body.to_owned());
-    let answer = client.send_with_notice(request.map_err(|error| error.to_string())?, TIMEOUT);
-    let answer = answer.map_err(|error| format!("no agent responds at {address}: {error}"))?;
+    let answer = begin_request(client, address, method, path, body)?;
     let status = answer.status.as_u16();
     // All keys of a datacenter come in one response, which `text` would truncate.
     let text = io::read_to_string(answer).map_err(|error| error.to_string())?;
     Ok((status, text.trim_end().to_owned()))
+}
+
+/// Returns the `X-Consul-Index` of the response to a GET request, and does not read its body.
+pub(super) fn read_index(
+    client: &web::Client,
+    address: &str,
+    path: &str,
+) -> Result<Option<u64>, String> {
+    let answer = begin_request(client, address, Method::GET, path, "")?;
+    let index = answer.headers.get("x-consul-index");
+    Ok(index.and_then(|index| index.to_str().ok()?.parse().ok()))
+}
+
+fn begin_request(
+    client: &web::Client,
+    address: &str,
+    method: Method,
+    path: &str,
+    body: &str,
+) -> Result<web::StreamingResponse, String> {
+    let request = Request::builder().method(method).uri(path).body(body.to_owned());
+    let answer = client.send_with_notice(request.map_err(|error| error.to_string())?, TIMEOUT);
+    answer.map_err(|error| format!("no agent responds at {address}: {error}"))
 }
 
 fn print_members(mut members: Vec<ListedAgent>, out: &mut impl Write) -> io::Result<()> {

@@ -1,6 +1,6 @@
 //! The commands that move ACLs, keys and sessions from Consul.
 
-use super::client::{AgentApiFlags, BoxError, escape_controls, send_request};
+use super::client::{AgentApiFlags, BoxError, escape_controls, read_index, send_request};
 use agent::{AclImportReport, ConsulExport, ConsulImportReport};
 use clap::Args;
 use serde_json::{Value, json};
@@ -72,6 +72,7 @@ pub(super) fn export_consul(
     let file = file.map_err(|error| format!("{}: {error}", path.display()))?;
     let export = agent::export_consul(
         &|method, path, body| send_request(&consul, &from.consul, method, path, body),
+        &|path| read_index(&consul, &from.consul, path),
         &|instruction| eprintln!("{instruction}"),
     );
     let export = export.map_err(|error| format!("nothing was exported: {error}"))?;
