@@ -134,7 +134,7 @@ impl StateReader {
     }
 
     /// Reads the state, and waits for a change of a key. Returns whether none came before Consul
-    /// closed the connection or ended the wait.
+    /// exited or ended the wait.
     fn read_and_watch(
         &mut self,
         consul: SendRequest<'_>,
@@ -147,9 +147,16 @@ impl StateReader {
         self.read(consul, parse_list(consul(Method::GET, "/v1/kv/?recurse", "")?)?)?;
         match read_index(&format!("/v1/kv/?keys&wait={wait}&index={index}")) {
             Ok(later) => Ok(later == Some(index)),
-            Err(_) => Ok(true),
+            Err(_) if has_exited(consul) => Ok(true),
+            // The watch may have missed a change.
+            Err(error) => Err(error),
         }
     }
+}
+
+/// A server that is only leaving still responds, with an error.
+fn has_exited(consul: SendRequest<'_>) -> bool {
+    consul(Method::GET, "/v1/status/leader", "").is_err()
 }
 
 /// Consul silently omits what a token may not read. Returns whether it has ACLs.
@@ -220,7 +227,7 @@ fn read_while_leaving(
         match leave.join().expect("the request does not panic")? {
             (200, _) if is_final => Ok(()),
             (200, _) => Err(format!(
-                "a key changed just before Consul exited. It keeps its data: start it, \
+                "a key may have changed just before Consul exited. It keeps its data: start it, \
                  {QUIET_EXPORT}"
             )),
             (_, why) => Err(format!("Consul does not leave: {why}")),
@@ -266,9 +273,8 @@ mod tests {
         (said.into_inner(), result.unwrap_err())
     }
 
-    /// The watch then ends at once with the keys that were read, although Consul is not quiet.
-    #[test]
-    fn a_single_server_does_not_leave_if_a_key_changed_during_the_read() {
+    /// The error of an export from a single server, whose keys had the index 7 before the watch.
+    fn export_with_watch(watch: &Result<Option<u64>, String>) -> String {
         let respond = |_, path: &str, _: &str| {
             let body = match path {
                 "/v1/agent/leave" => return Err("Consul has left".to_owned()),
@@ -280,12 +286,22 @@ mod tests {
             };
             Ok((200, body.to_string()))
         };
-        for (later, expected) in [(8, "keys keep changing"), (7, "Consul has left")] {
-            let read_index =
-                |path: &str| Ok(Some(if path.contains("index=7") { later } else { 7 }));
-            let error = export_consul(&respond, &read_index, &|_| ()).unwrap_err();
-            assert!(error.contains(expected), "{error}");
-        }
+        let read_index =
+            |path: &str| if path.contains("index=7") { watch.clone() } else { Ok(Some(7)) };
+        export_consul(&respond, &read_index, &|_| ()).unwrap_err()
+    }
+
+    /// The watch then ends at once with the keys that were read, although Consul is not quiet.
+    #[test]
+    fn a_single_server_does_not_leave_if_a_key_changed_during_the_read() {
+        let error = export_with_watch(&Ok(Some(8)));
+        assert!(error.contains("keys keep changing"), "{error}");
+        assert_eq!(export_with_watch(&Ok(Some(7))), "Consul has left");
+    }
+
+    #[test]
+    fn a_broken_watch_of_a_running_server_does_not_count_as_quiet() {
+        assert_eq!(export_with_watch(&Err("connection reset".to_owned())), "connection reset");
     }
 
     #[test]
