@@ -64,7 +64,11 @@ impl ConsulAcls {
 
     /// The lists of all kinds. They change whenever a record does.
     pub(crate) fn read_lists(consul: SendRequest<'_>) -> Result<Vec<Value>, String> {
-        KINDS.iter().map(|(list, ..)| get_json(consul, &format!("/v1/acl/{list}"))).collect()
+        ConsulAcls::list_paths().iter().map(|path| get_json(consul, path)).collect()
+    }
+
+    pub(crate) fn list_paths() -> [String; 3] {
+        KINDS.map(|(list, ..)| format!("/v1/acl/{list}"))
     }
 
     /// What an import will leave out, apart from the records that the agent refuses.

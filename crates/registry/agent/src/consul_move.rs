@@ -9,6 +9,7 @@ mod external;
 mod import;
 mod keys;
 mod proxy;
+mod single_server;
 
 pub use export::{ConsulExport, export_consul};
 pub use import::{ConsulImportReport, import_consul};

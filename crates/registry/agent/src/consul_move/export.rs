@@ -3,7 +3,9 @@
 //! A lock that Consul grants after the read would have two holders. So Consul must commit no
 //! change after it. The read comes from the last leader, which has every acknowledged write.
 
-use super::keys::{parse_list, read_keys_in_batches};
+use super::external;
+use super::keys::read_keys_in_batches;
+use super::single_server::{ReadIndex, read_and_leave};
 use crate::acl_import::{ConsulAcls, SendRequest, get_json, items, text};
 use consul::acl::MANAGEMENT_POLICY_ID;
 use consul::{ConsulKey, ConsulSession};
@@ -37,9 +39,6 @@ impl std::fmt::Debug for ConsulExport {
     }
 }
 
-/// Sends a GET request for this path. Returns the response's `X-Consul-Index`, if it has one.
-type ReadIndex<'a> = &'a (dyn Fn(&str) -> Result<Option<u64>, String> + Sync);
-
 /// Waits until the operator has stopped the other servers of Consul's leader, and then reads it. A
 /// single server is made to leave instead. `say` tells the operator what to do.
 ///
@@ -64,7 +63,6 @@ pub fn export_consul(
         acls.problems().iter().for_each(|problem| say(&format!("warning: {problem}")));
     }
     warn_of_prepared_queries(consul, say)?;
-    reader.export.external = super::external::read_registrations(consul)?;
     let peers: Vec<String> = read(consul, "/v1/status/peers")?;
     if peers.len() > 1 {
         wait_for_lost_quorum(consul, &leader, &peers, say)?;
@@ -74,11 +72,7 @@ pub fn export_consul(
         };
         reader.read(stale, read_keys_in_batches(stale)?)?;
     } else {
-        if !reader.read_and_watch(consul, read_index, "3s")? {
-            return Err(format!("keys keep changing, and Consul has one server: {QUIET_EXPORT}"));
-        }
-        say("Consul has one server, which leaves now.");
-        read_while_leaving(consul, read_index, &mut reader)?;
+        read_and_leave(consul, read_index, &mut reader, say)?;
     }
     Ok(reader.export)
 }
@@ -105,7 +99,7 @@ fn warn_of_prepared_queries(consul: SendRequest<'_>, say: &dyn Fn(&str)) -> Resu
 }
 
 /// Keeps an export up to date.
-struct StateReader {
+pub(super) struct StateReader {
     has_acls: bool,
     /// The lists from which the export's ACLs were read. Reading all records takes much longer.
     acl_lists: Vec<Value>,
@@ -113,8 +107,12 @@ struct StateReader {
 }
 
 impl StateReader {
-    /// Takes the keys that have just been read, and reads the sessions and ACLs.
-    fn read(&mut self, consul: SendRequest<'_>, keys: Vec<ConsulKey>) -> Result<(), String> {
+    /// Takes the keys that have just been read, and reads the rest.
+    pub(super) fn read(
+        &mut self,
+        consul: SendRequest<'_>,
+        keys: Vec<ConsulKey>,
+    ) -> Result<(), String> {
         self.export.keys = keys;
         for key in &self.export.keys {
             if let Err(refusal) = key.to_operation() {
@@ -122,7 +120,8 @@ impl StateReader {
                 return Err(format!("agents cannot store the key {:?}: {why}", key.key));
             }
         }
-        self.export.sessions = read(consul, "/v1/session/list")?;
+        self.export.sessions = read(consul, SESSION_LIST)?;
+        self.export.external = external::read_registrations(consul)?;
         if self.has_acls {
             let lists = ConsulAcls::read_lists(consul)?;
             if lists != self.acl_lists {
@@ -133,30 +132,15 @@ impl StateReader {
         Ok(())
     }
 
-    /// Reads the state, and waits for a change of a key. Returns whether none came before Consul
-    /// exited or ended the wait.
-    fn read_and_watch(
-        &mut self,
-        consul: SendRequest<'_>,
-        read_index: ReadIndex<'_>,
-        wait: &str,
-    ) -> Result<bool, String> {
-        // The index is read first, so any write that the keys may lack changes it.
-        let index = read_index("/v1/kv/?keys")?.ok_or("Consul's response has no index")?;
-        // A server that is leaving has no time for many requests.
-        self.read(consul, parse_list(consul(Method::GET, "/v1/kv/?recurse", "")?)?)?;
-        match read_index(&format!("/v1/kv/?keys&wait={wait}&index={index}")) {
-            Ok(later) => Ok(later == Some(index)),
-            Err(_) if has_exited(consul) => Ok(true),
-            // The watch may have missed a change.
-            Err(error) => Err(error),
+    /// The paths of lists, one of which gets a new index with any change of more than the keys.
+    pub(super) fn other_lists(&self) -> Vec<String> {
+        let mut paths = vec![SESSION_LIST.to_owned()];
+        paths.extend(external::LISTS.map(str::to_owned));
+        if self.has_acls {
+            paths.extend(ConsulAcls::list_paths());
         }
+        paths
     }
-}
-
-/// A server that is only leaving still responds, with an error.
-fn has_exited(consul: SendRequest<'_>) -> bool {
-    consul(Method::GET, "/v1/status/leader", "").is_err()
 }
 
 /// Consul silently omits what a token may not read. Returns whether it has ACLs.
@@ -164,7 +148,8 @@ fn require_management_token(consul: SendRequest<'_>) -> Result<bool, String> {
     let token: Value = match consul(Method::GET, "/v1/acl/token/self", "")? {
         (401, _) => return Ok(false),
         (200, body) => serde_json::from_str(&body).unwrap_or_default(),
-        (_, why) => return Err(format!("the export needs a management token: {why}")),
+        (403, why) => return Err(format!("the export needs a management token: {why}")),
+        (_, why) => return Err(why),
     };
     let mut policies = token["Policies"].as_array().into_iter().flatten();
     if !policies.any(|policy| policy["ID"] == MANAGEMENT_POLICY_ID) {
@@ -210,38 +195,12 @@ fn refuses_connections(address: &str) -> bool {
     attempt.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
 }
 
-/// A single server that leaves refuses all new requests for `leave_drain_time`, even stale reads,
-/// and then exits. A blocking query from before that time shows whether the last read was final.
-fn read_while_leaving(
-    consul: SendRequest<'_>,
-    read_index: ReadIndex<'_>,
-    reader: &mut StateReader,
-) -> Result<(), String> {
-    std::thread::scope(|scope| {
-        let leave = scope.spawn(|| consul(Method::PUT, "/v1/agent/leave", ""));
-        let is_serving = || matches!(consul(Method::GET, "/v1/kv/quorate", ""), Ok((200 | 404, _)));
-        let mut is_final = false;
-        while !leave.is_finished() && is_serving() {
-            is_final = reader.read_and_watch(consul, read_index, "15s") == Ok(true);
-        }
-        match leave.join().expect("the request does not panic")? {
-            (200, _) if is_final => Ok(()),
-            (200, _) => Err(format!(
-                "a key may have changed just before Consul exited. It keeps its data: start it, \
-                 {QUIET_EXPORT}"
-            )),
-            (_, why) => Err(format!("Consul does not leave: {why}")),
-        }
-    })
-}
-
 fn read<T: DeserializeOwned>(consul: SendRequest<'_>, path: &str) -> Result<T, String> {
     serde_json::from_value(get_json(consul, path)?).map_err(|error| format!("{path}: {error}"))
 }
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-const QUIET_EXPORT: &str = "stop the programs that write keys or join a second server, and run the \
-    command again";
+const SESSION_LIST: &str = "/v1/session/list";
 
 #[cfg(test)]
 mod tests {
@@ -271,37 +230,6 @@ mod tests {
             said.borrow_mut().push(line.to_owned())
         });
         (said.into_inner(), result.unwrap_err())
-    }
-
-    /// The error of an export from a single server, whose keys had the index 7 before the watch.
-    fn export_with_watch(watch: &Result<Option<u64>, String>) -> String {
-        let respond = |_, path: &str, _: &str| {
-            let body = match path {
-                "/v1/agent/leave" => return Err("Consul has left".to_owned()),
-                "/v1/acl/token/self" => return Ok((401, String::new())),
-                "/v1/status/leader" => json!("10.0.0.1:8300"),
-                "/v1/status/peers" => json!(["10.0.0.1:8300"]),
-                "/v1/agent/self" => json!({ "Stats": { "consul": { "leader": "true" } } }),
-                _ => json!([]),
-            };
-            Ok((200, body.to_string()))
-        };
-        let read_index =
-            |path: &str| if path.contains("index=7") { watch.clone() } else { Ok(Some(7)) };
-        export_consul(&respond, &read_index, &|_| ()).unwrap_err()
-    }
-
-    /// The watch then ends at once with the keys that were read, although Consul is not quiet.
-    #[test]
-    fn a_single_server_does_not_leave_if_a_key_changed_during_the_read() {
-        let error = export_with_watch(&Ok(Some(8)));
-        assert!(error.contains("keys keep changing"), "{error}");
-        assert_eq!(export_with_watch(&Ok(Some(7))), "Consul has left");
-    }
-
-    #[test]
-    fn a_broken_watch_of_a_running_server_does_not_count_as_quiet() {
-        assert_eq!(export_with_watch(&Err("connection reset".to_owned())), "connection reset");
     }
 
     #[test]

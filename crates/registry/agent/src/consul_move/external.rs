@@ -11,11 +11,11 @@ use web::percent_encode;
 
 /// The bodies for `/v1/catalog/register` that rebuild Consul's external nodes, in order.
 pub(super) fn read_registrations(consul: SendRequest<'_>) -> Result<Vec<Value>, String> {
-    let checks = get_json(consul, "/v1/health/state/any")?;
+    let checks = get_json(consul, CHECK_LIST)?;
     let member_checks = items(&checks).filter(|check| check["CheckID"] == MEMBER_CHECK);
     let agents: BTreeSet<&str> = member_checks.map(|check| text(&check["Node"])).collect();
     let mut registrations = Vec::new();
-    for node in items(&get_json(consul, "/v1/catalog/nodes")?) {
+    for node in items(&get_json(consul, NODE_LIST)?) {
         let name = text(&node["Node"]);
         if agents.contains(name) || !node["Meta"][ORIGIN_META_KEY].is_null() {
             continue;
@@ -60,5 +60,9 @@ fn copy_fields(record: &Value, names: &[&str]) -> Value {
     fields.collect()
 }
 
+/// The paths of lists, one of which gets a new index when a registration changes.
+pub(super) const LISTS: [&str; 3] = [NODE_LIST, "/v1/catalog/services", CHECK_LIST];
+const NODE_LIST: &str = "/v1/catalog/nodes";
+const CHECK_LIST: &str = "/v1/health/state/any";
 const CHECK_FIELDS: &[&str] =
     &["CheckID", "Name", "Status", "Notes", "Output", "ServiceID", "Definition"];

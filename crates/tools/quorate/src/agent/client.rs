@@ -223,7 +223,8 @@ pub(super) fn send_request(
     path: &str,
     body: &str,
 ) -> Result<(u16, String), String> {
-    let answer = begin_request(client, address, method, path, body)?;
+    let answer = client.send_with_notice(build_request(method, path, body)?, TIMEOUT);
+    let answer = answer.map_err(|error| no_response(address, &error))?;
     let status = answer.status.as_u16();
     // All keys of a datacenter come in one response, which `text` would truncate.
     let text = io::read_to_string(answer).map_err(|error| error.to_string())?;
@@ -236,21 +237,20 @@ pub(super) fn read_index(
     address: &str,
     path: &str,
 ) -> Result<Option<u64>, String> {
-    let answer = begin_request(client, address, Method::GET, path, "")?;
+    // A blocking query is meant to take long, so it needs no notice.
+    let answer = client.send(build_request(Method::GET, path, "")?, TIMEOUT);
+    let answer = answer.map_err(|error| no_response(address, &error))?;
     let index = answer.headers.get("x-consul-index");
     Ok(index.and_then(|index| index.to_str().ok()?.parse().ok()))
 }
 
-fn begin_request(
-    client: &web::Client,
-    address: &str,
-    method: Method,
-    path: &str,
-    body: &str,
-) -> Result<web::StreamingResponse, String> {
+fn build_request(method: Method, path: &str, body: &str) -> Result<Request<String>, String> {
     let request = Request::builder().method(method).uri(path).body(body.to_owned());
-    let answer = client.send_with_notice(request.map_err(|error| error.to_string())?, TIMEOUT);
-    answer.map_err(|error| format!("no agent responds at {address}: {error}"))
+    request.map_err(|error| error.to_string())
+}
+
+fn no_response(address: &str, error: &io::Error) -> String {
+    format!("no agent responds at {address}: {error}")
 }
 
 fn print_members(mut members: Vec<ListedAgent>, out: &mut impl Write) -> io::Result<()> {

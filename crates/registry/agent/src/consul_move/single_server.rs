@@ -1,0 +1,182 @@
+//! Reads the final state of a Consul that has one server, and so cannot lose its quorum.
+//!
+//! A server that leaves accepts writes for a few more seconds. It then refuses all new requests for
+//! `leave_drain_time`, even stale reads, and exits. Blocking queries from before that time show
+//! whether the last read was final.
+
+use super::export::StateReader;
+use super::keys::parse_list;
+use crate::acl_import::SendRequest;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, PoisonError};
+use web::http::Method;
+
+/// Sends a GET request for this path. Returns the response's `X-Consul-Index`, if it has one.
+pub(super) type ReadIndex<'a> = &'a (dyn Fn(&str) -> Result<Option<u64>, String> + Sync);
+
+struct SingleServer<'a> {
+    consul: SendRequest<'a>,
+    read_index: ReadIndex<'a>,
+    reader: Mutex<&'a mut StateReader>,
+    has_leave_ended: AtomicBool,
+}
+
+/// One of Consul's lists. Its index is read before the state, so any write that the export may lack
+/// changes the index.
+struct WatchedList {
+    path: String,
+    index: u64,
+}
+
+/// Makes the server leave, unless its keys keep changing. On success, `reader` has its final state.
+pub(super) fn read_and_leave(
+    consul: SendRequest<'_>,
+    read_index: ReadIndex<'_>,
+    reader: &mut StateReader,
+    say: &dyn Fn(&str),
+) -> Result<(), String> {
+    let other_lists = reader.other_lists();
+    let has_leave_ended = AtomicBool::new(false);
+    let server = SingleServer { consul, read_index, reader: Mutex::new(reader), has_leave_ended };
+    let keys = server.watch("/v1/kv/?keys")?;
+    let mut lists = Vec::new();
+    for path in other_lists {
+        lists.push(server.watch(&path)?);
+    }
+    server.read_state()?;
+    if !server.stays_unchanged(&keys, "3s")? {
+        return Err(format!("keys keep changing, and Consul has one server: {QUIET_EXPORT}"));
+    }
+    lists.push(keys);
+    say("Consul has one server, which leaves now.");
+    server.leave_while_following(lists)
+}
+
+impl SingleServer<'_> {
+    fn leave_while_following(&self, lists: Vec<WatchedList>) -> Result<(), String> {
+        let (leave, is_final) = std::thread::scope(|scope| {
+            let mut followers = Vec::new();
+            for list in lists {
+                followers.push(scope.spawn(|| self.follow(list)));
+            }
+            let leave = (self.consul)(Method::PUT, "/v1/agent/leave", "");
+            self.has_leave_ended.store(true, Ordering::SeqCst);
+            (leave, followers.into_iter().all(|it| it.join().expect("a watch does not panic")))
+        });
+        match leave {
+            Ok((200, _)) if is_final => Ok(()),
+            Ok((200, _)) => Err(format!(
+                "Consul's data may have changed just before it exited. It keeps that data: start \
+                 it, {QUIET_EXPORT}"
+            )),
+            Ok((_, why)) => Err(format!("Consul does not leave: {why}")),
+            Err(error) => Err(format!(
+                "{error}. Consul keeps its data: start it if it has exited, and run the command again"
+            )),
+        }
+    }
+
+    /// Reads the state whenever the list changes. Returns whether the last read was final.
+    fn follow(&self, mut list: WatchedList) -> bool {
+        loop {
+            let is_unchanged = self.stays_unchanged(&list, "30s") == Ok(true);
+            if self.has_leave_ended.load(Ordering::SeqCst) || !self.is_serving() {
+                return is_unchanged;
+            }
+            if let Ok(newer) = self.watch(&list.path)
+                && self.read_state().is_ok()
+            {
+                list = newer;
+            }
+        }
+    }
+
+    fn watch(&self, path: &str) -> Result<WatchedList, String> {
+        let index = (self.read_index)(path)?;
+        let index = index.ok_or_else(|| format!("{path}: Consul's response has no index"))?;
+        Ok(WatchedList { path: path.to_owned(), index })
+    }
+
+    fn read_state(&self) -> Result<(), String> {
+        // Reading under the lock keeps an older result from replacing a newer one.
+        let mut reader = self.reader.lock().unwrap_or_else(PoisonError::into_inner);
+        // A server that is leaving has no time for a request for each batch.
+        let keys = parse_list((self.consul)(Method::GET, "/v1/kv/?recurse", "")?)?;
+        reader.read(self.consul, keys)
+    }
+
+    /// Whether no change comes before Consul exits or ends the wait.
+    fn stays_unchanged(&self, list: &WatchedList, wait: &str) -> Result<bool, String> {
+        let WatchedList { path, index } = list;
+        let separator = if path.contains('?') { '&' } else { '?' };
+        match (self.read_index)(&format!("{path}{separator}wait={wait}&index={index}")) {
+            Ok(later) => Ok(later == Some(*index)),
+            Err(_) if self.has_exited() => Ok(true),
+            // The watch may have missed a change.
+            Err(error) => Err(error),
+        }
+    }
+
+    fn is_serving(&self) -> bool {
+        matches!((self.consul)(Method::GET, "/v1/kv/quorate", ""), Ok((200 | 404, _)))
+    }
+
+    /// A server that is only leaving still responds, with an error.
+    fn has_exited(&self) -> bool {
+        (self.consul)(Method::GET, "/v1/status/leader", "").is_err()
+    }
+}
+
+const QUIET_EXPORT: &str =
+    "stop the programs that write to it or join a second server, and run the command again";
+
+#[cfg(test)]
+mod tests {
+    use crate::export_consul;
+    use serde_json::json;
+    use std::sync::atomic::{AtomicBool, Ordering};
+
+    /// Exports from a server whose lists have the index 7, until a watch of `path` ends like this.
+    /// Returns the error, and whether the server has left.
+    fn export(path: &str, watch: &Result<Option<u64>, String>) -> (Option<String>, bool) {
+        let has_left = AtomicBool::new(false);
+        let respond = |_, path: &str, _: &str| {
+            let body = match path {
+                "/v1/agent/leave" => json!(has_left.swap(true, Ordering::SeqCst)),
+                "/v1/kv/quorate" => return Ok((500, "No cluster leader".to_owned())),
+                "/v1/acl/token/self" => return Ok((401, String::new())),
+                "/v1/status/leader" => json!("10.0.0.1:8300"),
+                "/v1/status/peers" => json!(["10.0.0.1:8300"]),
+                "/v1/agent/self" => json!({ "Stats": { "consul": { "leader": "true" } } }),
+                _ => json!([]),
+            };
+            Ok((200, body.to_string()))
+        };
+        let read_index = |request: &str| {
+            let is_watch = request.starts_with(path) && request.ends_with("index=7");
+            if is_watch { watch.clone() } else { Ok(Some(7)) }
+        };
+        let error = export_consul(&respond, &read_index, &|_| ()).err();
+        (error, has_left.into_inner())
+    }
+
+    /// The watch then ends at once with the keys that were read, although Consul is not quiet.
+    #[test]
+    fn a_single_server_does_not_leave_if_a_key_changed_during_the_read() {
+        let (error, has_left) = export("/v1/kv/", &Ok(Some(8)));
+        assert!(error.unwrap().contains("keys keep changing") && !has_left);
+        assert_eq!(export("/v1/kv/", &Ok(Some(7))), (None, true));
+    }
+
+    #[test]
+    fn a_broken_watch_of_a_running_server_does_not_count_as_quiet() {
+        let reset = "connection reset".to_owned();
+        assert_eq!(export("/v1/kv/", &Err(reset.clone())), (Some(reset), false));
+    }
+
+    #[test]
+    fn a_change_that_can_no_longer_be_read_fails_the_export() {
+        let (error, _) = export("/v1/session/list", &Ok(Some(8)));
+        assert!(error.unwrap().contains("may have changed just before it exited"));
+    }
+}
