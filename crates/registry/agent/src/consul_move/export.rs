@@ -66,10 +66,8 @@ pub fn export_consul(
     let peers: Vec<String> = read(consul, "/v1/status/peers")?;
     if peers.len() > 1 {
         wait_for_lost_quorum(consul, &leader, &peers, say)?;
-        let stale: SendRequest<'_> = &|method, path, body| {
-            let separator = if path.contains('?') { '&' } else { '?' };
-            consul(method, &format!("{path}{separator}stale"), body)
-        };
+        let stale: SendRequest<'_> =
+            &|method, path, body| consul(method, &with_query(path, "stale"), body);
         reader.read(stale, read_keys_in_batches(stale)?)?;
     } else {
         read_and_leave(consul, read_index, &mut reader, say)?;
@@ -193,6 +191,12 @@ fn refuses_connections(address: &str) -> bool {
     let Ok(address) = address.parse::<SocketAddr>() else { return false };
     let attempt = TcpStream::connect_timeout(&address, 3 * POLL_INTERVAL);
     attempt.is_err_and(|error| error.kind() == ErrorKind::ConnectionRefused)
+}
+
+/// Appends parameters to a path, which may have some already.
+pub(super) fn with_query(path: &str, parameters: &str) -> String {
+    let separator = if path.contains('?') { '&' } else { '?' };
+    format!("{path}{separator}{parameters}")
 }
 
 fn read<T: DeserializeOwned>(consul: SendRequest<'_>, path: &str) -> Result<T, String> {

@@ -4,7 +4,7 @@
 //! `leave_drain_time`, even stale reads, and exits. Blocking queries from before that time show
 //! whether the last read was final.
 
-use super::export::StateReader;
+use super::export::{StateReader, with_query};
 use super::keys::parse_list;
 use crate::acl_import::SendRequest;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -108,8 +108,7 @@ impl SingleServer<'_> {
     /// Whether no change comes before Consul exits or ends the wait.
     fn stays_unchanged(&self, list: &WatchedList, wait: &str) -> Result<bool, String> {
         let WatchedList { path, index } = list;
-        let separator = if path.contains('?') { '&' } else { '?' };
-        match (self.read_index)(&format!("{path}{separator}wait={wait}&index={index}")) {
+        match (self.read_index)(&with_query(path, &format!("wait={wait}&index={index}"))) {
             Ok(later) => Ok(later == Some(*index)),
             Err(_) if self.has_exited() => Ok(true),
             // The watch may have missed a change.
