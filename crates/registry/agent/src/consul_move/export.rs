@@ -3,7 +3,7 @@
 //! A lock that Consul grants after the read would have two holders. So Consul must commit no
 //! change after it. The read comes from the last leader, which has every acknowledged write.
 
-use super::external;
+use super::external::{self, ExternalChecks};
 use super::keys::read_keys_in_batches;
 use super::single_server::{ReadIndex, read_and_leave};
 use crate::acl_import::{ConsulAcls, SendRequest, get_json, items, text};
@@ -55,8 +55,7 @@ pub fn export_consul(
         return Err(format!("this agent is not Consul's leader: use the server at {leader:?}"));
     }
     // A first read finds the problems while Consul still runs.
-    let mut reader =
-        StateReader { has_acls, acl_lists: Vec::new(), export: ConsulExport::default() };
+    let mut reader = StateReader { has_acls, ..StateReader::default() };
     reader.read(consul, read_keys_in_batches(consul)?)?;
     if let Some(acls) = &reader.export.acls {
         refuse_legacy_tokens(acls)?;
@@ -97,10 +96,13 @@ fn warn_of_prepared_queries(consul: SendRequest<'_>, say: &dyn Fn(&str)) -> Resu
 }
 
 /// Keeps an export up to date.
+#[derive(Default)]
 pub(super) struct StateReader {
     has_acls: bool,
     /// The lists from which the export's ACLs were read. Reading all records takes much longer.
     acl_lists: Vec<Value>,
+    /// The checks from which the export's external nodes were read.
+    external_checks: ExternalChecks,
     export: ConsulExport,
 }
 
@@ -119,7 +121,9 @@ impl StateReader {
             }
         }
         self.export.sessions = read(consul, SESSION_LIST)?;
-        self.export.external = external::read_registrations(consul)?;
+        let checks = ExternalChecks::read(consul)?;
+        self.export.external = external::read_registrations(consul, &checks)?;
+        self.external_checks = checks;
         if self.has_acls {
             let lists = ConsulAcls::read_lists(consul)?;
             if lists != self.acl_lists {
@@ -128,6 +132,12 @@ impl StateReader {
             }
         }
         Ok(())
+    }
+
+    /// Whether a change of this list may concern the export. The checks of agents do not. They
+    /// change all the time, and a large site cannot be read again that often.
+    pub(super) fn is_affected(&self, consul: SendRequest<'_>, list: &str) -> Result<bool, String> {
+        Ok(list != external::CHECK_LIST || ExternalChecks::read(consul)? != self.external_checks)
     }
 
     /// The paths of lists, one of which gets a new index with any change of more than the keys.
@@ -208,7 +218,7 @@ const SESSION_LIST: &str = "/v1/session/list";
 
 #[cfg(test)]
 mod tests {
-    use super::{MANAGEMENT_POLICY_ID, export_consul};
+    use super::{MANAGEMENT_POLICY_ID, StateReader, export_consul, external::CHECK_LIST};
     use serde_json::json;
     use std::cell::RefCell;
 
@@ -234,6 +244,24 @@ mod tests {
             said.borrow_mut().push(line.to_owned())
         });
         (said.into_inner(), result.unwrap_err())
+    }
+
+    #[test]
+    fn of_all_checks_only_those_of_external_nodes_cause_another_read() {
+        let consul_with = |of_agent: &'static str, of_external: &'static str| {
+            move |_, path: &str, _: &str| {
+                let checks = json!([
+                    { "Node": "host", "CheckID": "serfHealth", "Status": "passing" },
+                    { "Node": "host", "CheckID": "web", "Status": of_agent },
+                    { "Node": "db", "CheckID": "up", "Status": of_external },
+                ]);
+                Ok((200, if path == CHECK_LIST { checks.to_string() } else { "[]".to_owned() }))
+            }
+        };
+        let mut reader = StateReader::default();
+        reader.read(&consul_with("passing", "passing"), Vec::new()).unwrap();
+        assert_eq!(reader.is_affected(&consul_with("critical", "passing"), CHECK_LIST), Ok(false));
+        assert_eq!(reader.is_affected(&consul_with("passing", "critical"), CHECK_LIST), Ok(true));
     }
 
     #[test]

@@ -9,11 +9,32 @@ use std::collections::BTreeSet;
 use web::http::Method;
 use web::percent_encode;
 
+/// What the registrations take from Consul's list of checks.
+#[derive(Default, PartialEq)]
+pub(super) struct ExternalChecks {
+    /// The nodes that are not external.
+    agents: BTreeSet<String>,
+    /// The checks of all other nodes.
+    checks: Vec<Value>,
+}
+
+impl ExternalChecks {
+    pub(super) fn read(consul: SendRequest<'_>) -> Result<ExternalChecks, String> {
+        let all = get_json(consul, CHECK_LIST)?;
+        let member_checks = items(&all).filter(|check| check["CheckID"] == MEMBER_CHECK);
+        let agents: BTreeSet<String> =
+            member_checks.map(|check| text(&check["Node"]).to_owned()).collect();
+        let is_external = |check: &&Value| !agents.contains(text(&check["Node"]));
+        let checks = items(&all).filter(is_external).cloned().collect();
+        Ok(ExternalChecks { agents, checks })
+    }
+}
+
 /// The bodies for `/v1/catalog/register` that rebuild Consul's external nodes, in order.
-pub(super) fn read_registrations(consul: SendRequest<'_>) -> Result<Vec<Value>, String> {
-    let checks = get_json(consul, CHECK_LIST)?;
-    let member_checks = items(&checks).filter(|check| check["CheckID"] == MEMBER_CHECK);
-    let agents: BTreeSet<&str> = member_checks.map(|check| text(&check["Node"])).collect();
+pub(super) fn read_registrations(
+    consul: SendRequest<'_>,
+    ExternalChecks { agents, checks }: &ExternalChecks,
+) -> Result<Vec<Value>, String> {
     let mut registrations = Vec::new();
     for node in items(&get_json(consul, NODE_LIST)?) {
         let name = text(&node["Node"]);
@@ -32,7 +53,7 @@ pub(super) fn read_registrations(consul: SendRequest<'_>) -> Result<Vec<Value>, 
         for service in listing["Services"].as_object().into_iter().flat_map(Map::values) {
             registrations.push(with("Service", copy_fields(service, SERVICE_FIELDS)));
         }
-        for check in items(&checks).filter(|check| check["Node"] == name) {
+        for check in checks.iter().filter(|check| check["Node"] == name) {
             registrations.push(with("Check", copy_fields(check, CHECK_FIELDS)));
         }
     }
@@ -63,6 +84,6 @@ fn copy_fields(record: &Value, names: &[&str]) -> Value {
 /// The paths of lists, one of which gets a new index when a registration changes.
 pub(super) const LISTS: [&str; 3] = [NODE_LIST, "/v1/catalog/services", CHECK_LIST];
 const NODE_LIST: &str = "/v1/catalog/nodes";
-const CHECK_LIST: &str = "/v1/health/state/any";
+pub(super) const CHECK_LIST: &str = "/v1/health/state/any";
 const CHECK_FIELDS: &[&str] =
     &["CheckID", "Name", "Status", "Notes", "Output", "ServiceID", "Definition"];

@@ -8,7 +8,7 @@ use super::export::{StateReader, with_query};
 use super::keys::parse_list;
 use crate::acl_import::SendRequest;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use web::http::Method;
 
 /// Sends a GET request for this path. Returns the response's `X-Consul-Index`, if it has one.
@@ -52,7 +52,7 @@ pub(super) fn read_and_leave(
     server.leave_while_following(lists)
 }
 
-impl SingleServer<'_> {
+impl<'a> SingleServer<'a> {
     fn leave_while_following(&self, lists: Vec<WatchedList>) -> Result<(), String> {
         let (leave, is_final) = std::thread::scope(|scope| {
             let mut followers = Vec::new();
@@ -66,12 +66,11 @@ impl SingleServer<'_> {
         match leave {
             Ok((200, _)) if is_final => Ok(()),
             Ok((200, _)) => Err(format!(
-                "Consul's data may have changed just before it exited. It keeps that data: start \
-                 it, {QUIET_EXPORT}"
+                "Consul's data may have changed just before it exited. {RESTART}. Then {QUIET_EXPORT}"
             )),
             Ok((_, why)) => Err(format!("Consul does not leave: {why}")),
             Err(error) => Err(format!(
-                "{error}. Consul keeps its data: start it if it has exited, and run the command again"
+                "{error}. Consul may have exited. {RESTART}. Then run the command again"
             )),
         }
     }
@@ -83,12 +82,20 @@ impl SingleServer<'_> {
             if self.has_leave_ended.load(Ordering::SeqCst) || !self.is_serving() {
                 return is_unchanged;
             }
-            if let Ok(newer) = self.watch(&list.path)
-                && self.read_state().is_ok()
-            {
+            if let Ok(newer) = self.catch_up(&list.path) {
                 list = newer;
             }
         }
+    }
+
+    /// Brings the export up to date after a change of this list.
+    fn catch_up(&self, path: &str) -> Result<WatchedList, String> {
+        let list = self.watch(path)?;
+        let is_affected = self.lock_reader().is_affected(self.consul, path)?;
+        if is_affected {
+            self.read_state()?;
+        }
+        Ok(list)
     }
 
     fn watch(&self, path: &str) -> Result<WatchedList, String> {
@@ -99,7 +106,7 @@ impl SingleServer<'_> {
 
     fn read_state(&self) -> Result<(), String> {
         // Reading under the lock keeps an older result from replacing a newer one.
-        let mut reader = self.reader.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reader = self.lock_reader();
         // A server that is leaving has no time for a request for each batch.
         let keys = parse_list((self.consul)(Method::GET, "/v1/kv/?recurse", "")?)?;
         reader.read(self.consul, keys)
@@ -116,6 +123,10 @@ impl SingleServer<'_> {
         }
     }
 
+    fn lock_reader(&self) -> MutexGuard<'_, &'a mut StateReader> {
+        self.reader.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn is_serving(&self) -> bool {
         matches!((self.consul)(Method::GET, "/v1/kv/quorate", ""), Ok((200 | 404, _)))
     }
@@ -126,6 +137,9 @@ impl SingleServer<'_> {
     }
 }
 
+/// A leader that does not know its clients deregisters them, which ends their sessions.
+const RESTART: &str = "It keeps its data. Start it with `-retry-join` and a client's address, or \
+    its clients lose their locks";
 const QUIET_EXPORT: &str =
     "stop the programs that write to it or join a second server, and run the command again";
 
