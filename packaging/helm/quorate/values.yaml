@@ -40,7 +40,7 @@ servers: 0
 voters: 0
 # zab, raft, paxos or totem. Existing data needs `quorate migrate` before this can change.
 engine: zab
-# When servers without data found a new ensemble: all (if every server is running and has none),
+# When servers without data found a new ensemble: all (if every voter is running and has none),
 # never, or quorum. Empty means all for `helm install`, and never from the first `helm upgrade` on.
 bootstrap: ""
 # Additional zoo.cfg keys. They override the chart's.

@@ -14,7 +14,7 @@ use crate::reconfiguration::AppliedMembership;
 use crate::safeguards::SafeguardOptions;
 use crate::state::StoredEnsembleState;
 use base::{Lsn, NodeId, Zxid};
-use broadcast::{Addresses, LinkId, Output, Record};
+use broadcast::{Addresses, BootstrapPolicy, LinkId, Output, Record};
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 use trace::{Event, OperatorNotice};
@@ -145,10 +145,10 @@ impl CommonMemberState {
             unused_identity: identity.map_or(EnsembleIdentity(0), |(_, unused)| unused),
             stored_state,
             founding: FoundingState {
+                bootstrap: BootstrapPolicy::Quorum,
                 provisional,
                 conflicts,
                 recovery_epoch,
-                ..FoundingState::default()
             },
             has_served: false,
             dropped_txns: DroppedTxnTracker::new(starts),

@@ -351,7 +351,7 @@ impl Zab {
     fn handle_durable(&mut self, upto: Lsn, now: Time, out: &mut Vec<Output>) {
         let entries = self.core.history.mark_durable(upto);
         if self.core.take_new_generation() {
-            self.announce_generation(out);
+            self.announce_state(out);
         }
         match &mut self.role {
             Role::Leading(state) => {
@@ -408,6 +408,7 @@ impl Machine for Zab {
             }
             return;
         }
+        let was_provisional = self.core.founding.provisional.is_some();
         match input {
             Input::TimerExpired => self.handle_timeout(now, out),
             Input::Proposed(proposals) => self.propose(proposals, now, out),
@@ -477,13 +478,7 @@ impl Machine for Zab {
                 Role::Looking(_) | Role::Halted => {}
             },
         }
-        if !matches!(self.role, Role::Halted)
-            && self.mesh.listen_if_listed(&self.core, out)
-            && !matches!(self.role, Role::Looking(_))
-        {
-            // A member that has moved would take its old addresses from a stored notification.
-            self.mesh.clear_last_messages();
-        }
+        self.refresh_election_links(was_provisional, out);
     }
 
     fn deadline(&self) -> Option<Time> {

@@ -1,7 +1,8 @@
 //! Founding an ensemble: who may do it, and what happens if it was founded without a voter's data.
 //!
 //! With [`BootstrapPolicy::All`] and [`BootstrapPolicy::Never`], a leader without a history needs
-//! all voters. With `Never`, an empty member is no candidate either.
+//! all voters, unless its own weight is a quorum. With `Never`, an empty member is no candidate
+//! either.
 //!
 //! With [`BootstrapPolicy::Quorum`], empty members cannot tell a voter that is new from one that
 //! has all the data and is late. Their ensemble is therefore *provisional* until every voter has
@@ -36,7 +37,7 @@ pub(crate) enum FoundingStage {
 }
 
 /// A member's part in the founding of its ensemble.
-#[derive(Clone, Debug, Default, Hash)]
+#[derive(Clone, Debug, Hash)]
 pub(crate) struct FoundingState {
     pub(crate) bootstrap: BootstrapPolicy,
     /// The voters that have joined, for as long as the ensemble is provisional.
@@ -57,12 +58,20 @@ impl CommonMemberState {
             && self.history_rank() == EMPTY_HISTORY_RANK
     }
 
-    /// Whether `members` suffice for a leader with this rank, as far as founding is concerned.
+    /// Whether `members` suffice for a leader with this rank, as far as founding is concerned. A
+    /// member whose own weight is a quorum commits without the others, so like a single voter, it
+    /// does not wait for them.
     pub(crate) fn may_found(&self, rank: (i64, Zxid), members: &BTreeSet<NodeId>) -> bool {
         let takes_part = |voter: &NodeId| *voter == self.me || members.contains(voter);
         rank != EMPTY_HISTORY_RANK
             || self.founding.bootstrap == BootstrapPolicy::Quorum
             || self.ensemble.voters().iter().all(takes_part)
+            || self.ensemble.is_quorum(&[self.me].into())
+    }
+
+    /// Whether this member is a candidate for founding an ensemble, and needs all voters for that.
+    pub(crate) fn founds_with_all_voters(&self) -> bool {
+        self.founding.bootstrap == BootstrapPolicy::All && self.history_rank() == EMPTY_HISTORY_RANK
     }
 
     /// Whether this member must not serve, because a voter has another history.

@@ -7,14 +7,17 @@
 //! stored. A member that learns of a later generation than its disk has abstains like an empty
 //! member (`election::empty`).
 //!
+//! The same values show an empty member that it is not new. A disk gets its first generation
+//! together with its first epoch, so the voters learn of it before the member serves.
+//!
 //! Deviation: ZooKeeper counts the vote of any disk.
 
 use crate::core::{CommonMemberState, emit_event};
 use crate::founding::EMPTY_HISTORY_RANK;
-use crate::state::StoredEnsembleState;
+use crate::state::PeerHistoryReport;
 use base::{Lsn, NodeId};
 use broadcast::Output;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use trace::{EnsembleEvent as Event, OperatorNotice};
 
 /// The generations that a member stores.
@@ -39,6 +42,8 @@ pub(crate) struct DiskGenerationTracker {
     reported: u64,
     /// The epoch of the latest recovery that a peer has reported while this member was empty.
     reported_recovery: i64,
+    /// The peers that have a history, and have known this member as a voter with a disk.
+    witnesses: BTreeSet<NodeId>,
 }
 
 impl DiskGenerationTracker {
@@ -51,6 +56,7 @@ impl DiskGenerationTracker {
             incremented: None,
             reported: 0,
             reported_recovery: 0,
+            witnesses: BTreeSet::new(),
         }
     }
 
@@ -73,25 +79,32 @@ impl CommonMemberState {
     }
 
     /// Whether this empty member has had another disk, and waits for a quorum of the others even if
-    /// all voters are up. That disk may be the only one with some entries, and may come back.
-    /// Without [`BootstrapPolicy::Never`](broadcast::BootstrapPolicy::Never) it does not wait,
-    /// because ZooKeeper's operators expect a single survivor to restore the others.
+    /// all voters are up. That disk may be the only one with some entries, and may come back. The
+    /// member does not wait if every quorum needs it. A lost member may pass on votes, because its
+    /// promise never counts.
     pub(crate) fn awaits_other_voters(&self) -> bool {
         let others = || self.ensemble.voters().into_iter().filter(|voter| *voter != self.me);
-        self.must_not_found()
+        self.history_rank() == EMPTY_HISTORY_RANK
+            && !self.is_lost()
             && self.guards_empty_vote
-            && self.disk_generations.is_disk_outdated()
+            && !self.disk_generations.witnesses.is_empty()
             && self.ensemble.is_quorum(&others().collect())
     }
 
-    /// Compares a peer's generations with this member's. Returns whether that reveals an outdated
-    /// disk on this member.
+    /// Compares a peer's generations with this member's. Returns whether that changes if this
+    /// member may vote.
     pub(crate) fn compare_generations(
         &mut self,
         from: NodeId,
-        peer: &StoredEnsembleState,
+        report: &PeerHistoryReport,
         out: &mut Vec<Output>,
     ) -> bool {
+        let Some(peer) = &report.state else { return false };
+        // The disk of a founder that gives way to this member's history has had none of its entries.
+        if self.has_entries() && report.is_provisional() && !self.has_identity(report.identity) {
+            return false;
+        }
+        let was_waiting = self.awaits_other_voters();
         let (theirs, was_outdated) = (&peer.generations, self.has_outdated_disk());
         let is_empty = self.history_rank() == EMPTY_HISTORY_RANK;
         let (ensemble, tracker) = (&self.ensemble, &mut self.disk_generations);
@@ -102,8 +115,18 @@ impl CommonMemberState {
         if is_empty && peer.recovery_epoch > tracker.reported_recovery {
             tracker.reported = 0;
             tracker.reported_recovery = peer.recovery_epoch;
+            tracker.witnesses.clear();
         }
-        tracker.reported = tracker.reported.max(theirs.seen.get(&self.me).copied().unwrap_or(0));
+        let seen = theirs.seen.get(&self.me).copied().unwrap_or(0);
+        tracker.reported = tracker.reported.max(seen);
+        // If only empty members remember a disk, no history is left that could be protected. Nor
+        // has the ensemble depended on a member that was removed, and is now added again.
+        let is_in_force = peer.voters.lists.iter().all(|list| list.contains(self.me));
+        if seen > 0 && report.epoch > 0 && is_in_force {
+            tracker.witnesses.insert(from);
+        } else {
+            tracker.witnesses.remove(&from);
+        }
         let is_member =
             |node: NodeId| ensemble.peer_addresses(node).is_some() || ensemble.is_voter(node);
         let is_later = |(_, new): &(NodeId, u64)| tracker.stored.seen.get(&from) < Some(new);
@@ -119,7 +142,7 @@ impl CommonMemberState {
                 out,
             );
         }
-        is_revealed
+        is_revealed || self.awaits_other_voters() != was_waiting
     }
 
     /// Persists what can wait for the first ping of an epoch, so that the write does not delay a
@@ -134,10 +157,11 @@ impl CommonMemberState {
         self.store_epoch_starts(out);
     }
 
-    /// Makes an outdated disk the latest one, so that the member keeps its vote after a restart.
-    /// Call it after persisting an epoch: the disk then has all that the member has acknowledged.
+    /// Makes a new or outdated disk the latest one, so that the member keeps its vote after a
+    /// restart, and its peers notice if it loses this disk. Call it after persisting an epoch: the
+    /// disk then has all that the member has acknowledged.
     pub(crate) fn supersede_other_disks(&mut self, out: &mut Vec<Output>) {
-        if self.disk_generations.is_disk_outdated() {
+        if self.disk_generations.is_disk_outdated() || self.disk_generations.generation() == 0 {
             self.increment_generation(out);
         }
     }

@@ -57,7 +57,7 @@ impl SafeguardOptions {
     /// unless all voters take part. The member's disk may have been replaced without the host
     /// noticing, in which case [`PersistedState::is_lost`] is not set. With
     /// [`SafeguardOptions::with_ensemble_state`], a member that starts on an earlier disk abstains
-    /// too.
+    /// too, and an empty one that a peer has known does so even if all voters take part.
     ///
     /// [`PersistedState::is_lost`]: crate::PersistedState::is_lost
     #[must_use]

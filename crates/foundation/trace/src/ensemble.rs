@@ -287,7 +287,7 @@ impl EnsembleEvent {
 }
 
 /// Formats member ids as `1,2,3`.
-struct NodeIdsDisplay<'a>(&'a [NodeId]);
+pub(crate) struct NodeIdsDisplay<'a>(pub(crate) &'a [NodeId]);
 
 impl fmt::Display for NodeIdsDisplay<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

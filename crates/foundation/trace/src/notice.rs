@@ -1,6 +1,7 @@
 //! Events about a member's status in its ensemble, about differences between the members'
 //! configuration files, and about clients that reach a limit.
 
+use crate::ensemble::NodeIdsDisplay;
 use crate::{Level, Refusal};
 use base::{NodeId, SessionId, Zxid};
 use std::fmt;
@@ -28,6 +29,11 @@ pub enum OperatorNotice {
     Diverged {
         /// The position at which the digests differ.
         zxid: Zxid,
+    },
+    /// The member has no data, and founds no ensemble while a voter that may have some is missing.
+    FoundingAwaitsVoters {
+        /// The voters that have not shown that they are empty too.
+        missing: Vec<NodeId>,
     },
     /// Empty members founded this member's ensemble, and a voter that was absent has turned up with
     /// another history. The member has stopped serving.
@@ -119,6 +125,7 @@ impl OperatorNotice {
             | OperatorNotice::DiskCaughtUp => Level::Info,
             OperatorNotice::Diverged { .. } | OperatorNotice::FoundedWithout { .. } => Level::Error,
             OperatorNotice::VoteSuspended { .. }
+            | OperatorNotice::FoundingAwaitsVoters { .. }
             | OperatorNotice::Dropped { .. }
             | OperatorNotice::TransferTimedOut { .. }
             | OperatorNotice::SettingDiffers { .. }
@@ -142,6 +149,11 @@ impl OperatorNotice {
                 "this member's tree differs from the ensemble's, and it has stopped serving. Restart \
                  it: it then moves its files aside and fetches the ensemble's data. If several \
                  members report this, first read \"A member has diverged\" in docs/operating/runbook.md"
+            }
+            OperatorNotice::FoundingAwaitsVoters { .. } => {
+                "this member has no data, and a new ensemble needs all voters, because one of them \
+                 may have the data of an existing one. Start the missing voters, with the same \
+                 server lines"
             }
             OperatorNotice::FoundedWithout { .. } => {
                 "this ensemble was founded without a voter that has other data, so this member does \
@@ -189,6 +201,9 @@ impl OperatorNotice {
             | OperatorNotice::SlowLeaderDisk => Ok(()),
             OperatorNotice::DiskBehind { limit_ms } => write!(f, " limit_ms={limit_ms}"),
             OperatorNotice::Diverged { zxid } => write!(f, " zxid={zxid}"),
+            OperatorNotice::FoundingAwaitsVoters { missing } => {
+                write!(f, " missing={}", NodeIdsDisplay(missing))
+            }
             OperatorNotice::FoundedWithout { peer } => write!(f, " peer={}", peer.0),
             OperatorNotice::Refused { peer, refusal } => {
                 write!(f, " peer={} reason={}", peer.0, refusal.reason.name())

@@ -8,7 +8,7 @@ use crate::faults;
 use crate::options::Options;
 use crate::reconfigure::operator_id;
 use base::{NodeId, Rng, Time};
-use broadcast::{EngineKind, LogFormat, OrderingMode};
+use broadcast::{BootstrapPolicy, EngineKind, LogFormat, OrderingMode};
 use keeper::LocalSessionMode;
 use node::{EngineConfig, RecentEntryLimits};
 use protocol_sim::engines::{InitialMembership, draw_limits, initial_membership};
@@ -62,8 +62,8 @@ pub struct EnsembleOptions {
     pub udp: Option<UdpOptions>,
     /// Whether the operator ignores the runbook.
     pub has_random_operator: bool,
-    /// Whether the files leave `quorate.bootstrap` at its default.
-    pub has_default_bootstrap: bool,
+    /// `quorate.bootstrap` in the initial files.
+    pub bootstrap: BootstrapPolicy,
     /// Whether the operator restores a backup while the clients run.
     pub has_restores: bool,
     /// With Paxos, the member that has a higher priority than the others.
@@ -164,7 +164,7 @@ impl EnsembleOptions {
             udp: None,
             preferred_leader: None,
             has_random_operator: false,
-            has_default_bootstrap: true,
+            bootstrap: BootstrapPolicy::default(),
             has_restores: false,
             joiners,
             reconfig: changes || rng.one_in(8),

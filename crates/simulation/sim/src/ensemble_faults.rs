@@ -38,7 +38,7 @@ impl World {
         }
         let outer = std::mem::replace(&mut self.rng, Rng::new(strike.seed));
         let member = self.rng.below(self.machines.len() as u64) as usize;
-        if strike.fault == Fault::MissingVolumes && self.options.has_default_bootstrap() {
+        if strike.fault == Fault::MissingVolumes && self.options.founds_with_quorum() {
             self.found_second_ensemble()?;
         } else {
             self.inject_if_possible(member, strike.fault);

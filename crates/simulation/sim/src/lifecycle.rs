@@ -296,9 +296,7 @@ impl World {
             running.set_write_limits(greedy.writes[member]);
             running.set_log_backlog_max(greedy.log_bytes);
         }
-        if let Some(bootstrap) = self.bootstrap_setting(member) {
-            running.set_bootstrap(now, bootstrap, &mut out);
-        }
+        running.set_bootstrap(now, self.bootstrap_setting(member), &mut out);
         let machine = &mut self.machines[member];
         machine.tip_at_start = machine.tip;
         if let (Some(lines), Some(files)) = (lines, &self.files) {

@@ -1,4 +1,4 @@
-//! Missing volumes with the default `quorate.bootstrap=quorum` (decision 30).
+//! Missing volumes with `quorate.bootstrap=quorum` (decision 30).
 //!
 //! The empty members found a second, provisional ensemble. A `World` follows one history, so that
 //! ensemble runs in a world of its own, with its own clients and all the usual checks. The two

@@ -8,12 +8,11 @@
 //!   finally switches `reconfigEnabled` on.
 //! - In the others, a quorum of the members starts without their volumes.
 //!
-//! Half of the seeds leave `quorate.bootstrap` at its default; see `provisional`.
+//! Half of the seeds set `quorate.bootstrap=quorum`; see `provisional`.
 //!
 //! An edit takes effect without a transaction, so the simulator asks the leaders which voters are
 //! in effect. A quorum of them must have each decided entry.
 
-use crate::ensemble::Engine;
 use crate::ensemble_faults::DeferredFaultStep;
 use crate::events::{Event, StepResult, World};
 use crate::machine::SimMachine;
@@ -71,12 +70,18 @@ impl Options {
             ensemble.scheduled_faults.push(ScheduledFault { at, fault, seed: rng.next_u64() });
         }
         ensemble.scheduled_faults.sort_by_key(|scheduled_fault| scheduled_fault.at);
-        ensemble.has_default_bootstrap = rng.one_in(2);
+        if rng.one_in(2) {
+            ensemble.bootstrap = BootstrapPolicy::Quorum;
+        }
         self
     }
 
-    pub(crate) fn has_default_bootstrap(&self) -> bool {
-        self.ensemble.as_ref().is_none_or(|ensemble| ensemble.has_default_bootstrap)
+    /// Whether the initial files have `quorate.bootstrap=quorum`. They need it if some voters may
+    /// never run.
+    pub(crate) fn founds_with_quorum(&self) -> bool {
+        self.ensemble.as_ref().is_some_and(|ensemble| {
+            ensemble.bootstrap == BootstrapPolicy::Quorum || ensemble.heals_only_quorum
+        })
     }
 
     pub(crate) fn has_random_operator(&self) -> bool {
@@ -118,16 +123,18 @@ impl World {
         self.machines.iter().any(|machine| machine.file.is_some() || machine.next_file.is_some())
     }
 
-    /// The value of `quorate.bootstrap`, if the member's file has one. Only `never` keeps new
-    /// servers from founding an ensemble of their own if they are a quorum of their file.
-    pub(crate) fn bootstrap_setting(&self, member: usize) -> Option<BootstrapPolicy> {
-        let is_default = self.options.has_default_bootstrap();
-        let Some(file) = &self.machines[member].file else {
-            return (!is_default).then_some(BootstrapPolicy::All);
-        };
+    /// The value of `quorate.bootstrap` in the member's file. Only `never` keeps new servers from
+    /// founding an ensemble of their own if their file lists too few of the others.
+    pub(crate) fn bootstrap_setting(&self, member: usize) -> BootstrapPolicy {
         let new = self.machines.iter().filter(|machine| !machine.has_served);
-        let could_found = file.is_quorum(new.map(|machine| machine.node.0.cast_signed()));
-        (could_found || !is_default).then_some(BootstrapPolicy::Never)
+        let new_ids = new.map(|machine| machine.node.0.cast_signed());
+        if self.machines[member].file.as_ref().is_some_and(|file| file.is_quorum(new_ids)) {
+            BootstrapPolicy::Never
+        } else if self.options.founds_with_quorum() {
+            BootstrapPolicy::Quorum
+        } else {
+            BootstrapPolicy::All
+        }
     }
 
     /// The configurations that may have taken effect without a transaction.
@@ -276,7 +283,7 @@ impl World {
     }
 
     /// Stops all members, and starts all but the leader on empty disks. The leader starts later.
-    /// With ZAB, its history then wins. The other engines wait until the volumes are back.
+    /// The members then wait until the volumes are back.
     pub(crate) fn lose_volumes(&mut self, hold: Duration) -> bool {
         let Some(survivor) = self.choose_survivor() else { return false };
         for member in 0..self.machines.len() {
@@ -290,9 +297,7 @@ impl World {
             (empty.has_lost_disk, empty.has_served) = (true, true);
             empty.lost_log_ends = [&machine.lost_log_ends[..], &[machine.durable]].concat();
             let own = machine.swap_volume(empty);
-            if self.options.ensemble.as_ref().is_some_and(|it| it.engine != Engine::Zab) {
-                self.operator.missing.push((member, own));
-            }
+            self.operator.missing.push((member, own));
         }
         self.machines[survivor].is_kept_down = true;
         self.schedule(hold, Event::FaultStep(DeferredFaultStep::StartSurvivor(survivor)));

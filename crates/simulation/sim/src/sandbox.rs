@@ -318,7 +318,7 @@ impl SandboxLayout {
             udp: None,
             preferred_leader: None,
             has_random_operator: false,
-            has_default_bootstrap: true,
+            bootstrap: broadcast::BootstrapPolicy::default(),
             has_restores: false,
         };
         Options {

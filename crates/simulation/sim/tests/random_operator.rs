@@ -2,7 +2,7 @@
 
 use crate::campaign;
 use base::Time;
-use broadcast::EngineKind;
+use broadcast::{BootstrapPolicy, EngineKind};
 use sim::{Engine, Fault, RareCase, ensemble_options_for};
 use sim_kit::fault_schedule::ScheduledFault;
 use std::time::Duration;
@@ -24,7 +24,7 @@ fn keeps_one_history(engine: EngineKind) {
 }
 
 /// Runs ensembles whose only faults are missing volumes.
-fn with_missing_volumes(engine: EngineKind, has_default_bootstrap: bool) -> sim::Coverage {
+fn with_missing_volumes(engine: EngineKind, bootstrap: BootstrapPolicy) -> sim::Coverage {
     let draw =
         |seed| ensemble_options_for(engine, seed).with_random_operator(seed).with_random_ids(seed);
     let all = (0..).map(draw).filter(|options| options.has_fault(Fault::MissingVolumes));
@@ -32,7 +32,7 @@ fn with_missing_volumes(engine: EngineKind, has_default_bootstrap: bool) -> sim:
     campaign(0..8, 8, |seed| {
         let mut options = all[seed as usize].clone();
         let ensemble = options.ensemble.as_mut().unwrap();
-        ensemble.has_default_bootstrap = has_default_bootstrap;
+        ensemble.bootstrap = bootstrap;
         ensemble.scheduled_faults.retain(|strike| strike.fault == Fault::MissingVolumes);
         options
     })
@@ -42,7 +42,7 @@ fn with_missing_volumes(engine: EngineKind, has_default_bootstrap: bool) -> sim:
 #[ignore = "long"]
 fn a_provisional_ensemble_stops_when_it_meets_the_survivor() {
     for engine in EngineKind::ALL {
-        let coverage = with_missing_volumes(engine, true);
+        let coverage = with_missing_volumes(engine, BootstrapPolicy::Quorum);
         assert!(coverage.count(RareCase::ProvisionalEnsembleStopped) >= 4, "{engine}: {coverage}");
     }
 }
@@ -51,7 +51,7 @@ fn a_provisional_ensemble_stops_when_it_meets_the_survivor() {
 #[ignore = "long"]
 fn with_bootstrap_all_empty_members_wait_for_the_survivor() {
     for engine in EngineKind::ALL {
-        let coverage = with_missing_volumes(engine, false);
+        let coverage = with_missing_volumes(engine, BootstrapPolicy::All);
         assert!(coverage.faults[&Fault::MissingVolumes] >= 4, "{engine}: {coverage}");
     }
 }

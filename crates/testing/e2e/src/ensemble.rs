@@ -176,6 +176,7 @@ impl Ensemble {
             }
             return self.force_leadership_to(*last);
         }
+        self.found_with_quorum();
         let others = voters.len() - 1 - voters.len() / 2;
         for n in voters.into_iter().skip(others) {
             self.start(n)?;

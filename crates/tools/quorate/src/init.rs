@@ -28,7 +28,10 @@ pub(crate) fn run(arguments: &Arguments) -> ExitCode {
     let is_needed =
         |ensemble: &&config::EnsembleConfig| ensemble.engine.bootstrap == BootstrapPolicy::Never;
     let Some(ensemble) = config.ensemble.as_ref().filter(is_needed) else {
-        println!("nothing to do: without quorate.bootstrap=never, empty servers start unaided");
+        println!(
+            "nothing to do: without quorate.bootstrap=never, empty servers found an ensemble \
+             themselves, by default when all voters are running"
+        );
         return ExitCode::SUCCESS;
     };
     if ensemble.engine.joins || !ensemble.committed.is_voter(ensemble.me.0.cast_signed()) {

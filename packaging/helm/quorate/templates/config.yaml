@@ -11,8 +11,6 @@ data:
     {{- /* Without volumes, the pods must be able to start again after all of them were gone. */}}
     {{- if and .Release.IsUpgrade (include "quorate.isPersistent" .) }}
     quorate.bootstrap=never
-    {{- else if gt (int .Values.servers) (int (include "quorate.replicas" .)) }}
-    quorate.bootstrap=quorum
     {{- else }}
     quorate.bootstrap=all
     {{- end }}

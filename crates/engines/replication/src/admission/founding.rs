@@ -1,13 +1,14 @@
 //! Who founds an ensemble, and what happens if a voter with data was left out.
 //!
-//! A silent voter may hold the data of an existing ensemble. An ensemble that was founded without
-//! some voters is therefore *provisional* until they have joined. If one of them turns up with
-//! another history (a *conflict*), the members refuse each other's connections, and so have no
-//! quorum. They resume when that voter joins with an empty disk.
+//! A silent voter may hold the data of an existing ensemble, so a server waits for all voters by
+//! default. An ensemble that was founded without some voters is *provisional* until they have
+//! joined. If one of them turns up with another history (a *conflict*), the members refuse each
+//! other's connections, and so have no quorum. They resume when that voter joins with an empty
+//! disk.
 
 use super::folded::FoldedRecords;
 use super::vote::VoteState;
-use super::{AdmissionOutputs, AdmissionState, PeerIntroductions, registers};
+use super::{AdmissionOutputs, AdmissionState, PeerIntroductions, emit_notice, registers};
 use crate::configuration::{Configuration, is_wildcard};
 use crate::identity::{EnsembleIdentity, IdentityStage, TOKENS_MAX, new_disk_token};
 use crate::introduction::{MemberIntroduction, VotersAndLearners};
@@ -16,7 +17,7 @@ use base::{NodeId, Rng, Time};
 use broadcast::{BootstrapPolicy, Output};
 use std::collections::BTreeSet;
 use std::time::Duration;
-use trace::{KEEP_DATA, Refusal, RefusalReason};
+use trace::{KEEP_DATA, OperatorNotice, Refusal, RefusalReason};
 
 /// How far the founding of a member's ensemble has come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +42,10 @@ pub(super) struct BootstrapState {
     /// When that wait ends. It is set only in [`VoteState::Empty`].
     pub(super) founds_at: Option<Time>,
     pub(super) trusts_callers_at: Option<Time>,
+    /// Since when the member waits for all voters.
+    waits_since: Option<Time>,
+    /// The missing voters that the member has last reported.
+    reported_missing: BTreeSet<NodeId>,
 }
 
 impl Default for BootstrapState {
@@ -51,6 +56,25 @@ impl Default for BootstrapState {
             grace: Duration::ZERO,
             founds_at: None,
             trusts_callers_at: None,
+            waits_since: None,
+            reported_missing: BTreeSet::new(),
+        }
+    }
+}
+
+impl BootstrapState {
+    /// Tells the operator which voters to start, once they have had time to connect.
+    fn report_missing_voters(
+        &mut self,
+        missing: BTreeSet<NodeId>,
+        now: Time,
+        out: &mut Vec<Output>,
+    ) {
+        let since = *self.waits_since.get_or_insert(now);
+        if now >= since + self.grace && missing != self.reported_missing {
+            let ids = missing.iter().copied().collect();
+            emit_notice(OperatorNotice::FoundingAwaitsVoters { missing: ids }, out);
+            self.reported_missing = missing;
         }
     }
 }
@@ -143,14 +167,17 @@ impl AdmissionState {
             BootstrapPolicy::All => voters.iter().all(|node| token(*node).is_some()),
             BootstrapPolicy::Never => false,
         };
+        let missing = voters.iter().copied().filter(|node| token(*node).is_none()).collect();
         if !are_enough {
             self.bootstrap.founds_at = None;
+            if self.bootstrap.policy == BootstrapPolicy::All {
+                self.bootstrap.report_missing_voters(missing, now, effects.out);
+            }
             return;
         }
         let mut tokens: Vec<u64> = voters.iter().filter_map(|node| token(*node)).collect();
         let at = *self.bootstrap.founds_at.get_or_insert(now + self.bootstrap.grace);
         if tokens.len() == voters.len() || now >= at {
-            let missing = voters.iter().copied().filter(|node| token(*node).is_none()).collect();
             let conflicts = BTreeSet::new();
             self.set_provisional(MissingInitialVoters { missing, conflicts }, effects);
             tokens.truncate(TOKENS_MAX);

@@ -3,11 +3,13 @@
 //! Such a member cannot know whether it is new, or has lost entries that it acknowledged. If it has
 //! lost entries, its vote could elect a lagging member. Entries that survive only on a third member
 //! would then be lost. The empty member therefore abstains once it learns that the ensemble has a
-//! history. The exception is an election in which all other voters take part, because the best
-//! surviving history then wins. An abstaining member still follows a leader that the others have
-//! elected, and votes as usual after it has synchronized.
+//! history. An abstaining member still follows a leader that the others have elected, and votes as
+//! usual after it has synchronized.
 //!
-//! A member with an outdated disk (`generations`) abstains in the same way.
+//! A server with data must be able to grow into an ensemble. So the member does vote if all other
+//! voters take part, and none of them has seen an earlier disk of it (`generations`).
+//!
+//! A member with an outdated disk abstains too, unless all other voters take part.
 //!
 //! Deviation: ZooKeeper counts the vote.
 
@@ -60,9 +62,13 @@ impl EmptyVoteGuard {
         let is_present = |voter: &NodeId| {
             *voter == state.me || self.present_voters.get(voter).is_some_and(is_counted)
         };
-        let is_unreliable = self.has_seen_history || state.has_outdated_disk();
         state.awaits_other_voters()
-            || is_unreliable && !state.ensemble.voters().iter().all(is_present)
+            || self.is_unreliable(state) && !state.ensemble.voters().iter().all(is_present)
+    }
+
+    /// Whether this member may have lost entries that it has acknowledged.
+    fn is_unreliable(&self, state: &CommonMemberState) -> bool {
+        self.has_seen_history || state.has_outdated_disk()
     }
 }
 

@@ -9,6 +9,7 @@ use super::mesh::ElectionLinks;
 use super::vote::{ReceivedVote, Vote, encode_notification};
 use crate::admission::VoteEvent;
 use crate::core::{CommonMemberState, NOT_INITIALISED, emit_event, millis};
+use crate::founding::EMPTY_HISTORY_RANK;
 use base::{NodeId, Time};
 use broadcast::Output;
 use std::collections::{BTreeMap, BTreeSet};
@@ -170,7 +171,13 @@ impl LookingState {
 
     fn report_stalled_election(&self, state: &CommonMemberState, now: Time, out: &mut Vec<Output>) {
         let has_voted = |voter: &NodeId| self.received_votes.contains_key(voter);
-        let (voted, missing) = state.ensemble.voters().into_iter().partition(has_voted);
+        let (voted, missing): (_, Vec<_>) =
+            state.ensemble.voters().into_iter().partition(has_voted);
+        let is_founding = (self.proposal.epoch, self.proposal.zxid) == EMPTY_HISTORY_RANK;
+        if is_founding && state.founds_with_all_voters() && !missing.is_empty() {
+            let notice = OperatorNotice::FoundingAwaitsVoters { missing: missing.clone() };
+            emit_event(Event::Notice(notice), out);
+        }
         let since_ms = millis(now.since(self.began));
         emit_event(Event::ElectionStalled { round: state.round, since_ms, voted, missing }, out);
         state.log_founding_wait(out);

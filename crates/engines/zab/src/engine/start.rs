@@ -66,11 +66,12 @@ impl Zab {
     }
 
     /// Sets when this member founds an ensemble if it has no data. Call it before the first input,
-    /// and whenever the value changes. The default is [`BootstrapPolicy::Quorum`].
+    /// and whenever the value changes. Until then, [`BootstrapPolicy::Quorum`] applies.
     pub fn set_bootstrap(&mut self, now: Time, bootstrap: BootstrapPolicy, out: &mut Vec<Output>) {
-        let before = std::mem::replace(&mut self.core.founding.bootstrap, bootstrap);
+        let had_no_vote = self.core.must_not_found();
+        self.core.founding.bootstrap = bootstrap;
         let is_joining = matches!(self.role, Role::Learning(_));
-        if before != bootstrap && self.core.history_rank() == EMPTY_HISTORY_RANK && !is_joining {
+        if had_no_vote != self.core.must_not_found() && !is_joining {
             self.restart_election(
                 "the rule for founding an ensemble has changed".to_owned(),
                 now,

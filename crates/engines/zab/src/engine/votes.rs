@@ -24,9 +24,8 @@ impl Zab {
             if let Err(refusal) = self.check_sender_history(&notification, now, out) {
                 return self.refuse_foreign_member(link, notification.from, refusal, now, out);
             }
-            if let Some(state) =
-                notification.report.as_ref().and_then(|report| report.state.as_ref())
-                && self.core.compare_generations(notification.from, state, out)
+            if let Some(report) = &notification.report
+                && self.core.compare_generations(notification.from, report, out)
             {
                 self.restart_election("this member's disk is outdated".to_owned(), now, out);
             }
@@ -194,9 +193,26 @@ impl Zab {
         }
     }
 
-    /// Sends a notification to the other voters, so that they store this member's generation. A
-    /// member without a leader does that with its next vote.
-    pub(super) fn announce_generation(&mut self, out: &mut Vec<Output>) {
+    /// Follows a change of this member's address or founding, so that no new connection gets an
+    /// outdated notification.
+    #[inline]
+    pub(super) fn refresh_election_links(&mut self, was_provisional: bool, out: &mut Vec<Output>) {
+        if matches!(self.role, Role::Halted) {
+            return;
+        }
+        if self.mesh.listen_if_listed(&self.core, out) && !matches!(self.role, Role::Looking(_)) {
+            // A member that has moved would take its old addresses from a stored notification.
+            self.mesh.clear_last_messages();
+        }
+        if was_provisional && self.core.founding.provisional.is_none() {
+            // A member with data and without an identity would refuse a provisional ensemble.
+            self.announce_state(out);
+        }
+    }
+
+    /// Sends a notification to the other voters, so that they learn this member's generation and
+    /// founding stage. A member without a leader does that with its next vote.
+    pub(super) fn announce_state(&mut self, out: &mut Vec<Output>) {
         let (state, vote, round) = self.reported_vote();
         if state == ServerState::Looking {
             return;

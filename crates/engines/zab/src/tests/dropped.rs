@@ -5,22 +5,23 @@ use super::serving;
 
 const DROPS: &str = "this member drops transactions";
 
-/// Member 3 has "a" and "lost", and is cut off. Member 2 is an old copy, and has elected member 1,
-/// which lacks "lost". They have written `written`, and keep their state or not.
+/// Member 3 has "a" and "lost", and is cut off. Member 2 is an old copy, and forms a quorum with
+/// member 1, which lacks "lost". They have written `written`, and keep their state or not.
 fn outvoted(written: &[&str], keeps_state: bool) -> Cluster {
     let mut cluster = serving(3);
     cluster.crash(1);
+    let copy = cluster.copy_disk(2);
     cluster.propose(3, &["lost"]);
     cluster.isolate(3);
-    cluster.replace_disk(2);
+    cluster.crash(2);
     cluster.part(1, 3);
     cluster.forget_order();
     cluster.setup.keeps_state = keeps_state;
     cluster.restart(1);
-    cluster.prepare_disk(2, (1, 1), &[]);
+    cluster.restore_disk(2, copy);
     cluster.restart(2);
-    assert_eq!(cluster.elect_among(&[1, 2]), 1);
-    cluster.propose(1, written);
+    let leader = cluster.elect_among(&[1, 2]);
+    cluster.propose(leader, written);
     cluster.run_until_stable();
     cluster
 }

@@ -3,7 +3,9 @@
 use super::harness::{Cluster, ClusterHarness, members_text};
 use super::{ORDERS, guarded, ms, z};
 use crate::QUORUM;
+use base::NodeId;
 use broadcast::BootstrapPolicy;
+use trace::{EnsembleEvent, OperatorNotice};
 
 /// A survivor's current epoch and identity: of a standalone server, of ZooKeeper's first epoch, of
 /// a later epoch, and with a tentative and a confirmed identity.
@@ -190,12 +192,26 @@ fn with_all_empty_members_wait_for_the_last_voter() {
             }
             start_with(&mut cluster, &order[..2], BootstrapPolicy::All);
             assert_eq!(cluster.count(order[0], "the election is decided"), 0);
+            let missing = vec![NodeId(order[2])];
+            let advice = EnsembleEvent::Notice(OperatorNotice::FoundingAwaitsVoters { missing });
+            assert!(cluster.events(order[0]).contains(&advice));
             start_with(&mut cluster, &order[2..], BootstrapPolicy::All);
             cluster.elect();
             cluster.assert_all_applied(kept);
             assert!(order.iter().all(|id| !cluster.is_provisional(*id)));
         }
     }
+}
+
+#[test]
+fn with_all_a_member_whose_weight_is_a_quorum_founds_alone() {
+    let weights = "group.1=1:2:3\nweight.1=3\nweight.2=1\nweight.3=1\n";
+    let mut cluster = Cluster::empty(&(members_text(&[1, 2, 3]) + weights));
+    cluster.setup.guarded = true;
+    start_with(&mut cluster, &[1], BootstrapPolicy::All);
+    assert_eq!(cluster.serving(), [1]);
+    start_with(&mut cluster, &[2, 3], BootstrapPolicy::All);
+    assert_eq!(cluster.serving(), [1, 2, 3]);
 }
 
 #[test]

@@ -1,7 +1,8 @@
 //! Members that start on an earlier disk.
 
 use super::harness::{Cluster, ClusterHarness};
-use super::{ORDERS, ms, serving};
+use super::{ORDERS, guarded, ms, serving, z};
+use crate::StoredEnsembleState;
 use broadcast::BootstrapPolicy;
 
 const SUSPENDED: &str = "this member does not vote";
@@ -65,10 +66,13 @@ fn a_new_disk_that_has_caught_up_votes_after_an_immediate_restart() {
     }
 }
 
+/// The survivor stops right after the first write, before any ping.
 #[test]
-fn with_never_two_replaced_disks_do_not_elect_the_survivor() {
-    for [one, other, lagging] in ORDERS {
-        let mut cluster = announced();
+fn two_replaced_disks_do_not_elect_the_survivor() {
+    let policies = [BootstrapPolicy::All, BootstrapPolicy::Never];
+    let cases = ORDERS.into_iter().flat_map(|order| policies.map(|policy| (order, policy)));
+    for ([one, other, lagging], policy) in cases {
+        let mut cluster = serving(3);
         write_without(&mut cluster, lagging);
         let volumes = [one, other].map(|id| (id, cluster.copy_disk(id)));
         for id in [one, other] {
@@ -78,7 +82,7 @@ fn with_never_two_replaced_disks_do_not_elect_the_survivor() {
         cluster.restart(lagging);
         for id in [one, other] {
             cluster.restart(id);
-            cluster.set_bootstrap(id, BootstrapPolicy::Never);
+            cluster.set_bootstrap(id, policy);
         }
         cluster.advance_time(ms(5_000));
         assert_eq!(cluster.serving(), []);
@@ -90,6 +94,46 @@ fn with_never_two_replaced_disks_do_not_elect_the_survivor() {
         cluster.run_until_stable();
         cluster.assert_all_applied(&["a", "b"]);
     }
+}
+
+#[test]
+fn empty_members_found_a_new_ensemble_once_the_survivor_is_empty_too() {
+    for order @ [one, other, survivor] in ORDERS {
+        let mut cluster = announced();
+        [one, other].into_iter().for_each(|id| cluster.replace_disk(id));
+        cluster.forget_order();
+        for id in order {
+            if id == survivor {
+                assert_eq!(cluster.serving(), []);
+                cluster.replace_disk(survivor);
+            }
+            cluster.restart(id);
+            cluster.set_bootstrap(id, BootstrapPolicy::All);
+            cluster.advance_time(ms(3_000));
+        }
+        cluster.run_until_stable();
+        assert_eq!(cluster.serving(), [1, 2, 3], "{order:?}");
+    }
+}
+
+#[test]
+fn the_survivor_of_two_voters_restores_the_other() {
+    for replaced in [1, 2] {
+        let mut cluster = serving(2);
+        cluster.replace_disk(replaced);
+        cluster.start_and_elect(&[replaced]);
+        cluster.assert_all_applied(&["a"]);
+    }
+}
+
+#[test]
+fn removed_members_are_added_again_on_empty_disks() {
+    let mut cluster = guarded(3);
+    cluster.prepare_disk(1, (3, 3), &[(z(3, 1), "kept")]);
+    let state = StoredEnsembleState::parse("voters=1\ngeneration=1,4\nseen=2,4\nseen=3,4\n");
+    cluster.set_ensemble_state(1, &state.expect("a good text"));
+    cluster.start_and_elect(&[1, 2, 3]);
+    cluster.assert_all_applied(&["kept"]);
 }
 
 #[test]

@@ -43,10 +43,9 @@ fn the_promise_of_an_empty_member_does_not_count() {
 }
 
 #[test]
-fn empty_members_vote_when_all_voters_take_part() {
-    let mut cluster = serving(3);
-    cluster.crash(1);
-    [2, 3].into_iter().for_each(|id| cluster.replace_disk(id));
+fn new_members_vote_when_all_voters_take_part() {
+    let mut cluster = guarded(3);
+    cluster.prepare_disk(1, (1, 1), &[(z(1, 1), "a")]);
     cluster.start_all();
     assert_eq!(cluster.elect(), 1);
     cluster.assert_all_applied(&["a"]);
@@ -54,9 +53,9 @@ fn empty_members_vote_when_all_voters_take_part() {
 
 #[test]
 fn abstaining_members_join_the_earlier_round_of_voters_that_have_restarted() {
-    let mut cluster = serving(4);
-    cluster.crash(1);
-    [3, 4].into_iter().for_each(|id| cluster.replace_disk(id));
+    let mut cluster = guarded(4);
+    [1, 2].into_iter().for_each(|id| cluster.prepare_disk(id, (1, 1), &[(z(1, 1), "a")]));
+    cluster.restart(2);
     cluster.run_until_stable();
     [3, 4].into_iter().for_each(|id| cluster.restart(id));
     cluster.run_until_stable();

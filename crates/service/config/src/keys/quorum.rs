@@ -28,7 +28,7 @@ pub(super) const ROWS: &[KeyDefinition] = keys! {
         "Replication protocol: ZooKeeper's ZAB, or Raft, Paxos or Totem among Quorate servers; an \
          extension";
     Own "quorate.bootstrap" Choice(&BootstrapPolicy::NAMES), Is(BootstrapPolicy::NAMES[0]), Honoured,
-        "When empty members found a new ensemble: with a quorum of the voters, with all of them, \
+        "When empty members found a new ensemble: with all voters, with a quorum of them, \
          or never without `quorate init`; an extension";
     Own "quorate.cluster" Text, Is("quorate"), Honoured,
         "Cluster name; except with ZAB, members and data of another cluster are refused; an \

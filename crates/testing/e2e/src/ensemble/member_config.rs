@@ -21,6 +21,13 @@ impl Ensemble {
         self.members[n].lines.push(line.to_owned());
     }
 
+    /// Lets a quorum of empty members found an ensemble, from their next start on.
+    pub fn found_with_quorum(&mut self) {
+        for member in &mut self.members {
+            member.lines.push("quorate.bootstrap=quorum".to_owned());
+        }
+    }
+
     /// Removes a line that [`Ensemble::add_config_line`] has added.
     pub fn remove_config_line(&mut self, n: usize, line: &str) {
         self.members[n].lines.retain(|other| other != line);

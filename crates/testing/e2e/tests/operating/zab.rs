@@ -69,7 +69,7 @@ fn with_a_lagging_and_an_empty_member() -> Result<Ensemble> {
 fn an_empty_member_and_a_lagging_one_wait_for_the_third() -> Result<()> {
     let mut ensemble = with_a_lagging_and_an_empty_member()?;
     [0, 1].into_iter().try_for_each(|n| ensemble.start(n))?;
-    ensemble.wait_for_log(1, "create the file `initialize`")?;
+    ensemble.wait_for_log(1, "its data directory was empty, and the ensemble has data")?;
     thread::sleep(OBSERVATION_TIME);
     ensure!(ensemble.leader().is_none(), "the lagging member leads");
     ensemble.start_all()?;
@@ -151,6 +151,7 @@ fn an_ensemble_founded_by_empty_members_does_not_overwrite_standalone_data() -> 
     create(server.address(), "/kept")?;
     server.stop()?;
     let mut ensemble = prepared(3)?;
+    ensemble.found_with_quorum();
     move_data(&server.data_directory(), &ensemble.data_directory(0))?;
     [1, 2].into_iter().try_for_each(|n| ensemble.start(n))?;
     ensemble.wait_until_all_serve()?;
@@ -205,10 +206,6 @@ fn with_never_only_init_founds_an_ensemble_and_empty_members_wait_for_a_survivor
     ensure!(e2e::servers::quorate_command("init")?.arg(file).output()?.status.success());
     ensemble.wait_until_all_serve()?;
     create(ensemble.address(0), "/kept")?;
-    let state = ensemble.data_directory(0).join("version-2/ensembleState");
-    e2e::operator::wait_until("the survivor knows the other disks", || {
-        Ok(std::fs::read_to_string(&state)?.matches("seen=").count() == 2)
-    })?;
     (0..3).try_for_each(|n| ensemble.stop(n))?;
     [1, 2].into_iter().try_for_each(|n| ensemble.replace_disk(n))?;
     for started in [&[1, 2][..], &[0]] {
@@ -252,7 +249,7 @@ fn growing_from_three_voters_to_five_by_edited_files_keeps_one_leader() -> Resul
     let config = faults::long_timeout_config(&ServerKind::QUORATE);
     let mut ensemble =
         Ensemble::with_roles(&roles.map(|role| (ServerKind::QUORATE, role)), config)?;
-    [1, 2].into_iter().try_for_each(|n| ensemble.start(n))?;
+    (0..3).try_for_each(|n| ensemble.start(n))?;
     ensemble.wait_until_all_serve()?;
     let added = server_lines(&ensemble, 2)?.split_off(3);
     let added: Vec<_> = added.iter().map(|line| line.replace(":observer", "")).collect();

@@ -95,6 +95,12 @@ impl HealthAssessment {
         let down_ids = join_list(&down);
         let recovery = self.recovery_advice(state, &able);
 
+        if recovery.is_none() && !down.is_empty() && running.are_all_empty() {
+            return Some(format!(
+                "No running member has data, and a new ensemble needs all voters. Start the members \
+                 {down_ids}."
+            ));
+        }
         if !has_enough_votes && !down.is_empty() {
             let mut advice = format!("Too few voters are running. Start the members {down_ids}.");
             if let Some(recovery) = recovery {
@@ -142,6 +148,10 @@ impl<'a> RunningVoters<'a> {
 
     fn has_refusal(&self, reason: RefusalReason) -> bool {
         self.0.values().any(|status| status.has_refusal(reason))
+    }
+
+    fn are_all_empty(&self) -> bool {
+        !self.0.is_empty() && self.0.values().all(|status| status.is_empty)
     }
 
     fn are_all_awaiting_init(&self) -> bool {

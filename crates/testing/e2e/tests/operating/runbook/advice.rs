@@ -36,12 +36,6 @@ fn following_the_advice_heals_the_ensemble(kind: &ServerKind) -> Result<()> {
     wait_for_advice(&ensemble, "Start the members 2, 3. If their data is lost")?;
     ensemble.start_all()?;
     write(&ensemble, 0, "/b")?;
-    // An empty ZAB member votes, unless a peer remembers its earlier disk.
-    let state = ensemble.data_directory(0).join("version-2/ensembleState");
-    wait_until("member 1 has seen the other disks", || {
-        Ok(!kind.uses_zookeeper_protocol()
-            || std::fs::read_to_string(&state)?.matches("seen=").count() == 2)
-    })?;
 
     [1, 2].into_iter().try_for_each(|n| ensemble.kill(n))?;
     [1, 2].into_iter().try_for_each(|n| ensemble.replace_disk(n))?;
@@ -78,7 +72,7 @@ fn following_the_advice_heals_the_ensemble(kind: &ServerKind) -> Result<()> {
 }
 
 fn two_histories_need_a_choice(kind: &ServerKind) -> Result<()> {
-    let mut ensemble = running_site(kind, &[1, 2, 3], &[])?;
+    let mut ensemble = running_site(kind, &[1, 2, 3], &["quorate.bootstrap=quorum"])?;
     write(&ensemble, 2, "/old")?;
     (0..3).try_for_each(|n| ensemble.stop(n))?;
     for n in [0, 1] {

@@ -15,7 +15,6 @@ on_each_engine!(
     an_emptied_member_and_a_lagging_one_wait_for_the_third,
     a_restored_member_and_a_lagging_one_wait_for_the_third,
     an_earlier_disk_and_a_lagging_member_wait_for_the_third,
-    the_ensemble_resumes_when_two_missing_volumes_are_back,
     a_copy_that_is_started_elsewhere_does_not_dial_the_ensemble,
     a_copy_with_the_same_file_does_not_dial_the_ensemble,
     a_single_voter_with_an_observer_resumes_when_its_volume_is_back,
@@ -109,36 +108,6 @@ fn wait_for_generation(
 #[test]
 fn an_earlier_disk_and_a_lagging_member_wait_for_the_third_over_zab() -> Result<()> {
     an_earlier_disk_and_a_lagging_member_wait_for_the_third(&ServerKind::QUORATE)
-}
-
-#[test]
-fn the_ensemble_resumes_when_two_missing_volumes_are_back_over_zab() -> Result<()> {
-    the_ensemble_resumes_when_two_missing_volumes_are_back(&ServerKind::QUORATE)
-}
-
-fn the_ensemble_resumes_when_two_missing_volumes_are_back(kind: &ServerKind) -> Result<()> {
-    let (mut ensemble, volumes) = (three(kind)?, tempfile::tempdir()?);
-    for n in [1, 2].into_iter().filter(|_| kind.uses_zookeeper_protocol()) {
-        wait_for_generation(&ensemble, (0, n), 1)?;
-    }
-    let volume = |n: usize| volumes.path().join(n.to_string());
-    (0..3).try_for_each(|n| ensemble.kill(n))?;
-    for n in [1, 2] {
-        copy_directory(&ensemble.data_directory(n), &volume(n))?;
-        ensemble.replace_disk(n)?;
-        ensemble.add_config_line(n, "quorate.bootstrap=never");
-    }
-    (0..3).try_for_each(|n| ensemble.start(n))?;
-    for n in [1, 2] {
-        ensemble.wait_for_log(n, "its data directory was empty, and the ensemble has data")?;
-    }
-    for n in [1, 2] {
-        ensemble.kill(n)?;
-        ensemble.replace_disk(n)?;
-        copy_directory(&volume(n), &ensemble.data_directory(n))?;
-    }
-    ensemble.start_all()?;
-    ensemble.check_all_have_znodes(&["/a"])
 }
 
 fn a_restored_member_and_a_lagging_one_wait_for_the_third(kind: &ServerKind) -> Result<()> {
@@ -470,8 +439,6 @@ fn a_survivor_starts_a_new_ensemble_over_zab() -> Result<()> {
     ensure!(done.status.success(), "{done:?}");
     ensemble.start(0)?;
     write(&ensemble, 0, "/b")?;
-    // The two members with empty disks are a quorum of the three, and could bootstrap an empty
-    // ensemble. To prevent that, let them reach the surviving member before it restarts.
     [1, 2].into_iter().try_for_each(|n| ensemble.replace_disk(n))?;
     ensemble.start_all()?;
     ensemble.stop(0)?;

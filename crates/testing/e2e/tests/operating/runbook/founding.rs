@@ -1,11 +1,12 @@
 //! Who founds an ensemble, and a voter with data that was unreachable at that time.
 
+use super::site::{on_all_engines, wait_for_advice};
 use super::{prepared, three, write};
 use crate::on_each_engine;
 use anyhow::{Result, ensure};
 use e2e::ensemble::Ensemble;
-use e2e::operator::wait_until;
-use e2e::servers::{ServerKind, quorate_command};
+use e2e::operator::{copy_directory, wait_until};
+use e2e::servers::{ServerKind, quorate_command, reference_kind};
 
 on_each_engine!(
     provisional_ensemble_stops_for_a_voter_with_data_and_resumes_without_it,
@@ -14,6 +15,8 @@ on_each_engine!(
     a_single_voter_waits_for_init_too,
     founders_use_their_current_server_lines,
 );
+
+on_all_engines!(two_emptied_members_serve_neither_an_empty_nor_an_old_tree);
 
 const NO_QUORUM: &str = "there is no leader yet";
 
@@ -29,11 +32,53 @@ fn start_without_a_quorum(ensemble: &mut Ensemble, members: &[usize]) -> Result<
     Ok(())
 }
 
+/// With the default settings, two members lose their disks, and the third has missed a write.
+fn two_emptied_members_serve_neither_an_empty_nor_an_old_tree(kind: &ServerKind) -> Result<()> {
+    let (mut ensemble, volumes) = (three(kind)?, tempfile::tempdir()?);
+    let volume = |n: usize| volumes.path().join(n.to_string());
+    ensemble.check_all_have_znodes(&["/a"])?;
+    ensemble.stop(2)?;
+    write(&ensemble, 0, "/b")?;
+    for n in [0, 1] {
+        ensemble.kill(n)?;
+        copy_directory(&ensemble.data_directory(n), &volume(n))?;
+        ensemble.replace_disk(n)?;
+    }
+    start_without_a_quorum(&mut ensemble, &[0, 1])?;
+    ensemble.wait_for_log(0, "Start the missing voters, with the same server lines missing=3")?;
+    wait_for_advice(&ensemble, "a new ensemble needs all voters. Start the members 3.")?;
+
+    start_without_a_quorum(&mut ensemble, &[2])?;
+    wait_for_advice(&ensemble, "The members 1, 2 have lost their data")?;
+
+    for n in [0, 1] {
+        ensemble.kill(n)?;
+        ensemble.replace_disk(n)?;
+        copy_directory(&volume(n), &ensemble.data_directory(n))?;
+    }
+    ensemble.start_all()?;
+    ensemble.check_all_have_znodes(&["/a", "/b"])
+}
+
+#[test]
+#[ignore = "needs ZooKeeper"]
+fn empty_zookeeper_members_count_for_the_founding() -> Result<()> {
+    let (ours, theirs) = (ServerKind::QUORATE, reference_kind());
+    for kinds in [[&theirs, &ours, &ours], [&ours, &ours, &theirs]] {
+        let mut ensemble = Ensemble::new(&kinds.map(Clone::clone), e2e::faults::config())?;
+        ensemble.start_all()?;
+        write(&ensemble, 1, "/a")?;
+        ensemble.check_all_have_znodes(&["/a"])?;
+    }
+    Ok(())
+}
+
 fn provisional_ensemble_stops_for_a_voter_with_data_and_resumes_without_it(
     kind: &ServerKind,
 ) -> Result<()> {
     let mut ensemble = three(kind)?;
     (0..3).try_for_each(|n| ensemble.kill(n))?;
+    ensemble.found_with_quorum();
     for n in [1, 2] {
         ensemble.replace_disk(n)?;
         ensemble.start(n)?;
@@ -55,6 +100,7 @@ fn founders_stop_for_a_voter_whose_id_is_equal_modulo_64(kind: &ServerKind) -> R
     ensemble.start_all()?;
     write(&ensemble, 2, "/a")?;
     (0..3).try_for_each(|n| ensemble.kill(n))?;
+    ensemble.found_with_quorum();
     for n in [0, 1] {
         ensemble.replace_disk(n)?;
         ensemble.start(n)?;

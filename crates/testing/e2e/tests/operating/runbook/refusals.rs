@@ -102,6 +102,7 @@ fn an_observer_with_an_earlier_history_gives_way(kind: &ServerKind) -> Result<()
     (0..4).try_for_each(|n| ensemble.start(n))?;
     write(&ensemble, 3, "/old")?;
     (0..4).try_for_each(|n| ensemble.stop(n))?;
+    ensemble.found_with_quorum();
     for n in [0, 1] {
         ensemble.replace_disk(n)?;
         ensemble.start(n)?;

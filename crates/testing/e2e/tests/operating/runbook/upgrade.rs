@@ -66,6 +66,7 @@ fn upgrade_large_ids(kind: &ServerKind) -> Result<()> {
     ensemble.start_all()?;
     super::write(&ensemble, 2, "/old")?;
     (0..3).try_for_each(|n| ensemble.kill(n))?;
+    ensemble.found_with_quorum();
     for n in [0, 1] {
         ensemble.replace_disk(n)?;
         ensemble.start(n)?;
