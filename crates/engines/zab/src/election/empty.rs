@@ -66,6 +66,21 @@ impl EmptyVoteGuard {
             || self.is_unreliable(state) && !state.ensemble.voters().iter().all(is_present)
     }
 
+    /// Whether this member must abstain when it joins a leader that the others have elected. `best`
+    /// is the best vote that it has seen.
+    ///
+    /// That all voters take part helps only if the best history wins. The others may have decided
+    /// before the voter with that history arrived.
+    pub(super) fn must_abstain_for(
+        &self,
+        state: &CommonMemberState,
+        elected: &Vote,
+        best: &Vote,
+    ) -> bool {
+        let is_behind = (elected.epoch, elected.zxid) < (best.epoch, best.zxid);
+        self.must_abstain(state) || self.is_unreliable(state) && is_behind
+    }
+
     /// Whether this member may have lost entries that it has acknowledged.
     fn is_unreliable(&self, state: &CommonMemberState) -> bool {
         self.has_seen_history || state.has_outdated_disk()

@@ -211,7 +211,8 @@ impl LookingState {
                 if state.peer_voter_lists.has_different_list(from) {
                     self.other_leaders.insert(from, heard.vote.leader);
                 }
-                let abstains = self.empty_guard.must_abstain(state);
+                let abstains =
+                    self.empty_guard.must_abstain_for(state, &heard.vote, &self.proposal);
                 let (me, settled) = (state.me, self.handle_established_vote(state, from, heard));
                 // The other members may have elected this member without knowing that it has lost
                 // entries, or that the configuration files conflict.

@@ -2,7 +2,7 @@
 
 use super::harness::{Cluster, ClusterHarness};
 use super::{ORDERS, guarded, ms, serving, z};
-use crate::StoredEnsembleState;
+use crate::{ELECTION, QUORUM, StoredEnsembleState};
 use broadcast::BootstrapPolicy;
 
 const SUSPENDED: &str = "this member does not vote";
@@ -53,6 +53,43 @@ fn an_earlier_disk_does_not_elect_a_lagging_member() {
             assert_waits(&mut cluster, order);
         }
     }
+}
+
+/// Members 1, 2 and 3 have committed "b". Member 1 is back on an earlier disk, and member 2 has lost
+/// its disk. Members 2, 4 and 5 elect member 5 without the vote of member 3. Member 1 has the votes
+/// of all of them, but its promise must not complete the quorum of member 5.
+#[test]
+fn an_earlier_disk_does_not_support_a_leader_that_is_behind_another_voter() {
+    let mut cluster = serving(5);
+    let earlier = cluster.copy_disk(1);
+    cluster.crash(1);
+    cluster.start_and_elect(&[1]);
+    cluster.advance_time(ms(3_000));
+    [4, 5].into_iter().for_each(|id| cluster.crash(id));
+    let leader = cluster.elect();
+    cluster.propose(leader, &["b"]);
+    [1, 3].into_iter().for_each(|id| cluster.crash(id));
+    cluster.restore_disk(1, earlier);
+    cluster.lose_disk(2);
+
+    for id in [2, 4, 5] {
+        cluster.part(3, id);
+    }
+    [1, 3].into_iter().for_each(|id| cluster.restart(id));
+    cluster.advance_time(ms(1_000));
+    cluster.hold(2, 5, QUORUM);
+    [2, 4, 5].into_iter().for_each(|id| cluster.restart(id));
+    [2, 4, 5].into_iter().for_each(|id| cluster.hold(1, id, ELECTION));
+    cluster.advance_time(ms(1_000));
+    [2, 4, 5].into_iter().for_each(|id| cluster.release(1, id, ELECTION));
+    cluster.advance_time(ms(1_000));
+    assert!(cluster.count(1, "promised the leader's epoch leader=5") > 0);
+    assert_eq!(cluster.serving(), []);
+
+    cluster.heal();
+    cluster.run_until_stable();
+    cluster.elect();
+    cluster.assert_all_applied(&["a", "b"]);
 }
 
 #[test]
