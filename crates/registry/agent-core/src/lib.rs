@@ -24,6 +24,7 @@
 mod access;
 mod checks;
 mod configuration;
+mod failures;
 mod forwarding;
 mod machine;
 mod requests;

@@ -238,6 +238,9 @@ impl AgentCore {
                     self.members_refreshed_at = None;
                     self.learn_policy_from_tags(event_member(event), &mut pending);
                 }
+                if let swim::Output::Event(MemberEvent::Failed(name)) = &output {
+                    self.weigh_failure(name);
+                }
                 if let Some(mut fact) = route_gossip_output(output, pending.out) {
                     self.receive_policy_epoch(&mut fact, &mut pending);
                     self.registry.handle(pending.now, fact, &mut pending.commands);
@@ -345,6 +348,7 @@ impl Machine for AgentCore {
         let mut pending = PendingOutputs::new(now, out);
         self.advance_acl_clock(now);
         let is_due = |deadline: Option<Time>| deadline.is_some_and(|deadline| deadline <= now);
+        let is_exchange = matches!(input, swim::Input::Asked { .. } | swim::Input::Answered { .. });
         if input != swim::Input::TimerExpired || is_due(self.swim.deadline()) {
             self.swim.handle(now, input, &mut pending.gossip);
         }
@@ -360,7 +364,12 @@ impl Machine for AgentCore {
         }
         self.check_policy_sources(&mut pending);
         self.advance_startup(&mut pending);
+        self.confirm_failures_on_ack(&mut pending);
         self.drain_layer_outputs(pending);
+        // Anti-entropy brings both the records of a dead host and its membership state.
+        if is_exchange {
+            self.report_earlier_failures(now, out);
+        }
     }
 
     fn deadline(&self) -> Option<Time> {

@@ -44,8 +44,10 @@ pub struct Config {
 /// Rules for when query results stop offering an instance to callers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AvailabilityPolicy {
-    /// Whether the mass-failure guard is on. The guard keeps offering instances on unreachable
-    /// hosts if many instances are lost at once, or if no other instance of the service is healthy.
+    /// Whether the mass-failure guard also covers hosts that the cluster has declared dead, and
+    /// vanished instances. It always covers the hosts that this agent has lost while it was cut off
+    /// itself. The guard keeps offering the instances that it covers if many are lost at once, or if
+    /// no other instance of the service is healthy.
     pub has_guard: bool,
     /// Threshold of the guard, in percent. If more than this share of a service's instances is lost
     /// within `guard_window`, the registry assumes that its own view is wrong and keeps offering
@@ -58,7 +60,7 @@ pub struct AvailabilityPolicy {
     /// Maximum time that the guard keeps offering lost instances. It limits the damage if they
     /// really have failed.
     pub guard_max: Duration,
-    /// Grace period for a vanished instance. An instance has vanished if its record disappeared
+    /// Grace period for a vanished instance, with `has_guard`. It has vanished if its record disappeared
     /// from its agent without being deregistered. If an agent restarts without its saved state, the
     /// period gives it time to register the instance again. After one period the instance counts as
     /// lost, and after a second period it is removed.
@@ -96,7 +98,7 @@ impl Config {
 impl Default for AvailabilityPolicy {
     fn default() -> AvailabilityPolicy {
         AvailabilityPolicy {
-            has_guard: true,
+            has_guard: false,
             guard_percent: 50,
             guard_min: 3,
             guard_window: Duration::from_secs(60),

@@ -14,6 +14,7 @@ mod host;
 mod queries;
 mod records;
 mod spellings;
+mod unconfirmed;
 
 pub use explain::{AvailabilityCause, ReportedCondition};
 pub use queries::{NodeViews, TagsByService};
@@ -27,7 +28,7 @@ use crate::owner::ValueChange;
 use api_service::ApiCandidates;
 use base::Time;
 use claims::{CompetingClaims, KeyClaim};
-use group::{NodeScopedId, ServiceInstanceSet};
+use group::{HealthEvidence, NodeScopedId, ServiceInstanceSet};
 use host::IndexedHost;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,6 +48,8 @@ pub(crate) struct ServiceDirectory {
     api_candidates: ApiCandidates,
     /// Vanished records: they disappeared from their owner's state without being deleted.
     vanished: BTreeMap<RecordKey, VanishedRecordGrace>,
+    /// The failed hosts that this agent may only have been cut off from.
+    unconfirmed_failures: BTreeSet<Arc<str>>,
     /// The effect (`NoteEffect`) of operators' notes on services and instances. A service is listed
     /// under its lowercase name.
     note_effects: BTreeMap<NoteSubject, NoteEffectsByService>,
@@ -107,6 +110,7 @@ impl ServiceDirectory {
             competing_claims: CompetingClaims::default(),
             api_candidates: ApiCandidates::default(),
             vanished: BTreeMap::new(),
+            unconfirmed_failures: BTreeSet::new(),
             note_effects: BTreeMap::new(),
             failing: BTreeSet::new(),
             due: BTreeSet::new(),
@@ -150,6 +154,9 @@ impl ServiceDirectory {
         name: &str,
         state: MembershipState,
     ) -> Vec<WatchTopic> {
+        if state != MembershipState::Failed {
+            self.unconfirmed_failures.remove(name);
+        }
         let host = self.hosts.entry(name.into()).or_default();
         let before = host.presence.as_ref().map(|(state, _)| state);
         if before == Some(&state) {
@@ -173,6 +180,7 @@ impl ServiceDirectory {
 
     /// Drops the membership state of a purged agent. External records may remain on its host.
     pub(crate) fn forget_member(&mut self, now: Time, name: &str) -> Vec<WatchTopic> {
+        self.unconfirmed_failures.remove(name);
         if self.hosts.get_mut(name).and_then(|host| host.presence.take()).is_none() {
             return Vec::new();
         }
@@ -196,6 +204,7 @@ impl ServiceDirectory {
             group.handle_timers(now, &self.health);
             group.invalidate_view();
             self.dirty.services.insert(Arc::clone(name));
+            self.dirty.instances.extend(group.instance_ids().cloned());
         }
         self.reevaluate_dirty(now)
     }
@@ -231,9 +240,14 @@ impl ServiceDirectory {
     pub(crate) fn deadline(&self) -> Option<Time> {
         let due = self.due.first().map(|(at, _)| *at);
         let vanished = self.vanished.values().map(|vanished| vanished.since).min();
-        let vanished = vanished.map(|since| since + self.health.vanished_max);
+        let vanished = vanished.map(|since| since + self.vanished_grace());
         let sweep = (!self.services.is_empty()).then_some(self.next_sweep);
         [due, vanished, sweep].into_iter().flatten().min()
+    }
+
+    /// How long a vanished record stays as it was.
+    fn vanished_grace(&self) -> Duration {
+        if self.health.has_guard { self.health.vanished_max } else { RESEND_MAX }
     }
 
     /// Re-evaluates everything that was touched, and returns the topics whose results changed.
@@ -246,8 +260,12 @@ impl ServiceDirectory {
         // to learn of an instance's new address or port, which the list does not contain.
         let checks = checks || !instances.is_empty() || !hosts.is_empty();
         for place in instances {
+            let is_guarded = self.is_covered_by_guard(&place.node);
             let Some(host) = self.hosts.get_mut(&place.node) else { continue };
-            let health = host.observed_health(&place.id);
+            let mut health = host.observed_health(&place.id);
+            if health.evidence == HealthEvidence::Unreachable && !is_guarded {
+                health.evidence = HealthEvidence::Dead;
+            }
             let Some(instance) = host.instances.get_mut(&place.id) else { continue };
             instance.modified = index;
             if let Some(group) = self.services.get_mut(&instance.service) {
@@ -322,3 +340,6 @@ fn lowercase_name(name: &str) -> Cow<'_, str> {
 const CACHE_SWEEP_INTERVAL: Duration = Duration::from_secs(600);
 /// Minimum interval between scans of vanished records, regardless of the settings.
 const VANISHED_MIN: Duration = Duration::from_secs(1);
+/// How long a restarted agent may take to resend its saved records. The first record of its new
+/// generation makes all others vanish, and anti-entropy needs a second or two to bring them back.
+const RESEND_MAX: Duration = Duration::from_secs(5);

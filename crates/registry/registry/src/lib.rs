@@ -13,8 +13,9 @@
 //! # Invariants
 //! - An agent never changes a record that another agent owns.
 //! - No operation needs a quorum.
-//! - The mass-failure guard may offer an instance whose host is unreachable, but never an instance
-//!   that was deregistered, withdrawn or reported as failing.
+//! - An instance on a failed host is offered only if this agent may be cut off itself, or if the
+//!   operator has turned on the mass-failure guard.
+//! - An instance that was deregistered, withdrawn or reported as failing is never offered.
 
 mod catalogue;
 mod causality;

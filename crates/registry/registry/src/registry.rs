@@ -1,6 +1,7 @@
 //! One agent's registry: accepts registrations, replicates them, and answers queries.
 
 mod external;
+mod failures;
 mod notes;
 mod overrides;
 
@@ -98,9 +99,7 @@ impl Machine for Registry {
             self.next_adoption = now + NOTE_ADOPTION_INTERVAL;
             topics.extend(self.adopt_orphaned_notes(now, out));
         }
-        for name in self.replica.missing_owners() {
-            topics.extend(self.directory.apply_membership(now, &name, MembershipState::Failed));
-        }
+        topics.extend(self.fail_missing_owners(now));
         if let Some(name) = absent {
             topics.extend(self.enforce_prune(now, &name));
         }

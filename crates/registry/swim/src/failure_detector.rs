@@ -48,6 +48,9 @@ const LAST_CALL: Duration = Duration::from_millis(5);
 /// A predecessor's ping counts as missing when it is late by `period / LATE`.
 const LATE_PING_DIVISOR: u32 = 5;
 
+/// The longest gap within a series of acks. A member pings in every period.
+const ACK_GAP_MAX_PERIODS: u32 = 3;
+
 /// An indirect ping, sent on behalf of another member.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct IndirectProbe {
@@ -177,6 +180,11 @@ impl Swim {
         sender: Option<MemberId>,
         out: &mut Vec<Output>,
     ) {
+        let gap_max = self.config.period * ACK_GAP_MAX_PERIODS;
+        self.ack_series = match self.ack_series {
+            Some((first, last)) if now.since(last) <= gap_max => Some((first, now)),
+            Some(_) | None => Some((now, now)),
+        };
         if let Some(indirect_probe) = self.indirect_probes.get(&header.number).copied()
             && Some(indirect_probe.subject) == sender
         {

@@ -58,6 +58,8 @@ pub struct Swim {
     pub(crate) health: LocalHealth,
     /// When a message last arrived from any member.
     pub(crate) last_received: Time,
+    /// When the current series of acks began, and when its last ack arrived.
+    pub(crate) ack_series: Option<(Time, Time)>,
     pub(crate) anti_entropy: AntiEntropyState,
     pub(crate) calls: BTreeMap<CallId, RequestPurpose>,
     pub(crate) last_call: u64,
@@ -188,6 +190,7 @@ impl Swim {
             predecessor_last_seen: BTreeMap::new(),
             health: LocalHealth::default(),
             last_received: now,
+            ack_series: None,
             anti_entropy: AntiEntropyState::default(),
             calls: BTreeMap::new(),
             last_call: 0,
@@ -260,6 +263,13 @@ impl Swim {
     #[must_use]
     pub fn local_health(&self) -> u8 {
         self.health.score()
+    }
+
+    /// When the current series of acks began, and when its last ack arrived. Only an ack shows that
+    /// the network works in both directions. A gap of a few protocol periods ends a series.
+    #[must_use]
+    pub fn ack_series(&self) -> Option<(Time, Time)> {
+        self.ack_series
     }
 
     /// The counters since the start.

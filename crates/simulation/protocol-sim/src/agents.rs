@@ -11,6 +11,7 @@
 //! | invariant | meaning |
 //! |---|---|
 //! | `guard` | no agent offers an instance whose own check it knows to be critical |
+//! | `dead` | an agent without the guard that reaches its cluster offers no instance on a dead host |
 //! | `restart` | a TTL check keeps its acknowledged status across a restart from disk |
 //! | `session.early` | a session ends only for a reason for which Consul would end it |
 //! | `session.late` | a session ends within the time that the manual states |

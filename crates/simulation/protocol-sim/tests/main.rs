@@ -4,6 +4,7 @@
 
 mod agents;
 mod commit;
+mod dead_hosts;
 mod engines;
 mod gossip;
 mod manual;

@@ -3,7 +3,7 @@
 use super::{Agent, text};
 use crate::routes::{Handler, PathPattern, ROUTES};
 use expect_test::expect;
-use registry::MembershipState;
+use registry::{AvailabilityPolicy, MembershipState};
 
 #[test]
 fn instances_of_a_service_with_their_checks() {
@@ -555,11 +555,11 @@ fn health_of_own_instances() {
     "#]]);
 }
 
-/// If most hosts of a service appear to fail at once, the fault probably lies with this agent. The
-/// agent therefore keeps offering the instances on those hosts.
 #[test]
 fn guarded_instances_are_offered_as_passing() {
     let mut agent = Agent::new();
+    let policy = AvailabilityPolicy { has_guard: true, ..AvailabilityPolicy::default() };
+    agent.registry.set_availability_policy(agent.now, policy, &mut agent.out);
     for host in ["h1", "h2", "h3", "h4"] {
         let body = format!(
             r#"{{"Node":"{host}","Address":"10.1.0.1","Service":{{"Service":"db","Port":1}}}}"#

@@ -1,10 +1,9 @@
 //! The instances of one service, and which of them are offered to callers.
 //!
-//! A verdict is an instance's apparent health. If the hosts of too many instances become
-//! unreachable at once, a partition between this agent and those hosts is more likely than a real
-//! failure. The mass-failure guard then overrides the verdicts of those instances. The guard never
-//! overrides an instance's own checks. This module never removes an instance by itself; only the
-//! instance's owner can deregister it.
+//! A verdict is an instance's apparent health. The mass-failure guard may override the verdict of
+//! an instance whose host is unreachable but may be running. It never overrides an instance's own
+//! checks. This module never removes an instance by itself; only the instance's owner can
+//! deregister it.
 
 use super::flaps::FlapCounter;
 use super::spellings::NameCaseVariants;
@@ -41,6 +40,8 @@ pub(super) enum HealthEvidence {
     /// Its host is unreachable, or the instance has vanished from its agent. It may still be
     /// working.
     Unreachable,
+    /// Its host is unreachable, or the instance has vanished, and the guard does not doubt that.
+    Dead,
     /// It was withdrawn deliberately: its host left gracefully, it is in maintenance, or a note
     /// disables it.
     Withdrawn,
@@ -131,7 +132,7 @@ impl ServiceInstanceSet {
         let before = member.verdict;
         // If an instance with failing checks vanishes together with those checks, keep the failing
         // verdict. Otherwise the instance would count as possibly working.
-        if observed_health.evidence == HealthEvidence::Unreachable
+        if matches!(observed_health.evidence, HealthEvidence::Unreachable | HealthEvidence::Dead)
             && before.evidence == HealthEvidence::Provider
             && !before.is_good()
         {
@@ -241,7 +242,6 @@ impl ServiceInstanceSet {
     /// Builds the query result, reusing the instances that have not changed.
     pub(super) fn build_view(
         &mut self,
-        health: &AvailabilityPolicy,
         mut instance: impl FnMut(&NodeScopedId) -> Arc<InstanceView>,
     ) -> Arc<ServiceView> {
         let is_guarded = self.guarded_since.is_some();
@@ -255,7 +255,7 @@ impl ServiceInstanceSet {
         let mut instances: Vec<InstanceWithAvailability> = listed.collect();
         if !instances.iter().any(|listed| listed.availability.is_offered()) {
             let healths = self.members.values().map(|member| member.verdict);
-            offer_last_known(&mut instances, healths, health);
+            offer_last_known(&mut instances, healths);
         }
         let lost = self.lost;
         let guard = self.guarded_since.map(|since| MassFailureGuard {
@@ -279,7 +279,7 @@ impl ServiceInstanceSet {
     fn update_mass_failure_guard(&mut self, now: Time, health: &AvailabilityPolicy) {
         let (lost, percent) = (self.lost, health.guard_percent as usize);
         let is_mass = lost * 100 > percent * (self.good + lost);
-        if !(health.has_guard && is_mass && lost >= health.guard_min as usize) {
+        if !is_mass || lost < health.guard_min as usize {
             self.guarded_since = None;
         } else if self.guarded_since.is_none() {
             self.guarded_since = Some(now);
@@ -316,16 +316,12 @@ fn compute_availability(
 fn offer_last_known(
     instances: &mut [InstanceWithAvailability],
     healths: impl Iterator<Item = ObservedHealth>,
-    health: &AvailabilityPolicy,
 ) {
     let any_damped = instances.iter().any(|listed| listed.availability == Availability::Damped);
     for (listed, observed_health) in instances.iter_mut().zip(healths) {
         if listed.availability == Availability::Damped {
             listed.availability = Availability::Healthy;
-        } else if health.has_guard
-            && !any_damped
-            && observed_health.evidence == HealthEvidence::Unreachable
-        {
+        } else if !any_damped && observed_health.evidence == HealthEvidence::Unreachable {
             listed.availability = Availability::LastKnown;
         }
     }

@@ -34,7 +34,7 @@ impl ServiceDirectory {
             return Arc::clone(view);
         }
         let hosts = &mut self.hosts;
-        group.build_view(&self.health, |place| build_instance(hosts, place))
+        group.build_view(|place| build_instance(hosts, place))
     }
 
     pub(crate) fn service_names(&mut self) -> (u64, Arc<TagsByService>) {

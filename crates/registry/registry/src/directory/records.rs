@@ -201,7 +201,7 @@ impl ServiceDirectory {
         if let Some(best) = self.competing_claims.remove(&key, owner, is_alive) {
             self.install_record(now, key, best);
         } else if self.claim(&key).is_some_and(|claim| &*claim.owner == owner) {
-            if is_deleted || !self.health.has_guard {
+            if is_deleted {
                 self.remove_record(now, &key);
             } else {
                 self.vanished
@@ -210,20 +210,19 @@ impl ServiceDirectory {
         }
     }
 
-    /// Expires records that disappeared without being deleted. Their agent may have lost its saved
-    /// state and may be about to register them again, so they first get a grace period. After that
-    /// period an instance counts as lost, and after a second period it is removed. Removal is
-    /// postponed while the mass-failure guard is active, or if the instance is the last of its
-    /// service.
+    /// Expires records that disappeared without being deleted. Their agent has restarted and may be
+    /// about to send them again, so they first get a grace period. With the guard, an instance then
+    /// counts as lost, and is removed after a second period. That is postponed while the guard is
+    /// active, or if the instance is the last of its service.
     pub(super) fn drop_vanished(&mut self, now: Time) {
-        let max = self.health.vanished_max;
+        let max = self.vanished_grace();
         let due = self.vanished.iter().filter(|(_, vanished)| vanished.since + max <= now);
         let due: Vec<(RecordKey, VanishedRecordGrace)> =
             due.map(|(key, v)| (key.clone(), *v)).collect();
         for (key, vanished) in due {
-            let is_instance = matches!(key, RecordKey::Service(..));
+            let is_guarded = self.health.has_guard && matches!(key, RecordKey::Service(..));
             let is_over = vanished.first + self.health.last_max <= now;
-            if is_instance && (!vanished.is_lost || (self.is_record_needed(&key) && !is_over)) {
+            if is_guarded && (!vanished.is_lost || (self.is_record_needed(&key) && !is_over)) {
                 if !vanished.is_lost {
                     self.mark_vanished(&key);
                 }
@@ -250,7 +249,7 @@ impl ServiceDirectory {
         let place = NodeScopedId { node: node.as_str().into(), id: id.as_str().into() };
         let instance = self.hosts.get(&place.node).and_then(|host| host.instances.get(&place.id));
         let group = instance.and_then(|instance| self.services.get(&instance.service));
-        self.health.has_guard && group.is_some_and(|group| group.is_instance_needed(&place))
+        group.is_some_and(|group| group.is_instance_needed(&place))
     }
 
     /// Removes a record from all query results.

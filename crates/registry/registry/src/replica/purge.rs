@@ -88,6 +88,10 @@ impl Replica {
         &self.liveness.alive
     }
 
+    pub(crate) fn unnamed_owners(&self) -> impl Iterator<Item = &str> {
+        self.liveness.absent.iter().filter(|(_, owner)| owner.is_unnamed).map(|(name, _)| &**name)
+    }
+
     /// Agents that own records but did not appear in the membership in time. Each is returned once.
     pub(crate) fn missing_owners(&mut self) -> Vec<Arc<str>> {
         std::mem::take(&mut self.liveness.missing)

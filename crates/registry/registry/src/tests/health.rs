@@ -8,8 +8,16 @@ use base::WallTime;
 
 /// A converged cluster in which each agent has an instance of `web` with a passing check.
 fn web(agents: usize) -> Network {
-    let mut network = Network::new(agents, 1);
-    for agent in 0..agents {
+    with_web(Network::new(agents, 1))
+}
+
+/// The same with the mass-failure guard.
+fn guarded_web(agents: usize) -> Network {
+    with_web(Network::configured(agents, 1, |config| config.health.has_guard = true))
+}
+
+fn with_web(mut network: Network) -> Network {
+    for agent in 0..network.agents.len() {
         let node = name(agent);
         let id = format!("web-{agent}");
         let check = check(&node, "http", Some(&id), Status::Passing);
@@ -60,7 +68,7 @@ fn sole_instance_is_not_offered_when_critical() {
 
 #[test]
 fn mass_failure_triggers_the_guard_for_a_limited_time() {
-    let mut network = web(10);
+    let mut network = guarded_web(10);
     for lost in 4..10 {
         network.tell(0, lost, MembershipState::Failed);
         let view = network.agent(0).service("web");
@@ -83,7 +91,7 @@ fn mass_failure_triggers_the_guard_for_a_limited_time() {
 
 #[test]
 fn guard_never_offers_instances_whose_own_checks_fail() {
-    let mut network = web(10);
+    let mut network = guarded_web(10);
     (1..10).for_each(|agent| report(&mut network, agent, Status::Critical));
     network.run(SECOND);
     assert_eq!(network.offered(0, "web"), ["web-0"]);
@@ -94,7 +102,7 @@ fn guard_never_offers_instances_whose_own_checks_fail() {
 
 #[test]
 fn guarded_instance_is_withdrawn_when_its_check_fails() {
-    let mut network = web(10);
+    let mut network = guarded_web(10);
     (2..10).for_each(|lost| network.tell(0, lost, MembershipState::Failed));
     report(&mut network, 9, Status::Critical);
     network.run(SECOND);
@@ -105,14 +113,16 @@ fn guarded_instance_is_withdrawn_when_its_check_fails() {
 
 #[test]
 fn guard_can_be_switched_off_while_it_is_active() {
-    let mut network = web(10);
+    let mut network = guarded_web(10);
     network.deregister(0, &RecordKey::Service("agent-0".into(), "web-0".into()));
     (1..10).for_each(|lost| network.tell(0, lost, MembershipState::Failed));
     let (now, before) = (network.now, network.agent(0).service("web"));
     assert_eq!(before.offered_instances().count(), 9);
-    let health =
-        crate::AvailabilityPolicy { has_guard: false, ..crate::AvailabilityPolicy::default() };
-    network.agent(0).set_availability_policy(now, health, &mut Vec::new());
+    network.agent(0).set_availability_policy(
+        now,
+        crate::AvailabilityPolicy::default(),
+        &mut Vec::new(),
+    );
     let view = network.agent(0).service("web");
     assert_eq!((view.offered_instances().count(), &view.caveat), (0, &None));
     assert!(view.index > before.index);
@@ -131,7 +141,7 @@ fn names_of_services_and_hosts_ignore_case() {
 
 #[test]
 fn guard_ends_when_lost_instances_return() {
-    let mut network = web(10);
+    let mut network = guarded_web(10);
     (4..10).for_each(|lost| network.tell(0, lost, MembershipState::Failed));
     assert!(network.agent(0).service("web").guard.is_some());
     network.tell(0, 4, MembershipState::Alive);
@@ -142,7 +152,7 @@ fn guard_ends_when_lost_instances_return() {
 
 #[test]
 fn gradual_losses_do_not_trigger_the_guard() {
-    let mut network = web(10);
+    let mut network = guarded_web(10);
     for lost in 1..9 {
         network.tell(0, lost, MembershipState::Failed);
         network.run(MINUTE);
@@ -151,8 +161,8 @@ fn gradual_losses_do_not_trigger_the_guard() {
 }
 
 #[test]
-fn unreachable_hosts_never_empty_a_result() {
-    let mut network = web(3);
+fn with_the_guard_unreachable_hosts_never_empty_a_result() {
+    let mut network = guarded_web(3);
     network.deregister(0, &RecordKey::Service("agent-0".into(), "web-0".into()));
     network.run(SECOND);
     (1..3).for_each(|lost| network.tell(0, lost, MembershipState::Failed));
@@ -340,7 +350,7 @@ fn output_only_changes_are_rate_limited() {
 
 #[test]
 fn why_explains_the_availability_of_an_instance() {
-    let mut network = web(5);
+    let mut network = guarded_web(5);
     assert_eq!(network.agent(0).availability_reasons("agent-1", "web-1"), Some(Vec::new()));
     assert_eq!(network.agent(0).availability_reasons("agent-1", "web-2"), None);
     report_with(&mut network, 1, Status::Critical, "connection refused");
@@ -363,7 +373,7 @@ fn why_explains_the_availability_of_an_instance() {
 
 #[test]
 fn instances_that_their_agents_forget_are_lost_and_later_removed() {
-    let mut network = web(5);
+    let mut network = guarded_web(5);
     network.start(1);
     network.run(29 * SECOND);
     assert_eq!(standings(&mut network, 0), [Availability::Healthy; 5]);
@@ -382,14 +392,33 @@ fn instances_that_their_agents_forget_are_lost_and_later_removed() {
 }
 
 #[test]
-fn without_the_guard_forgotten_instances_are_removed_at_once() {
+fn without_the_guard_forgotten_instances_are_removed_within_seconds() {
     let mut network = web(3);
-    let health =
-        crate::AvailabilityPolicy { has_guard: false, ..crate::AvailabilityPolicy::default() };
-    let now = network.now;
-    network.agent(0).set_availability_policy(now, health, &mut Vec::new());
     network.start(1);
-    network.run(10 * SECOND);
-    assert_eq!(network.offered(0, "web"), ["web-0", "web-2"]);
-    assert_eq!(network.offered(2, "web").len(), 3);
+    network.run(8 * SECOND);
+    assert_eq!(standings(&mut network, 0), [Availability::Healthy; 2]);
+}
+
+#[test]
+fn dead_hosts_are_not_offered_however_many_they_are() {
+    let mut network = web(10);
+    network.deregister(0, &RecordKey::Service("agent-0".into(), "web-0".into()));
+    (1..10).for_each(|lost| network.tell(0, lost, MembershipState::Failed));
+    assert_eq!(standings(&mut network, 0), [Availability::Failing; 9]);
+}
+
+#[test]
+fn an_unconfirmed_failure_does_not_revive_a_dead_host() {
+    let mut network = web(4);
+    network.deregister(0, &RecordKey::Service("agent-0".into(), "web-0".into()));
+    network.tell(0, 1, MembershipState::Failed);
+    for lost in 2..4 {
+        network.agent(0).report_unconfirmed_failure(&name(lost));
+        network.tell(0, lost, MembershipState::Failed);
+    }
+    assert_eq!(network.offered(0, "web"), ["web-2", "web-3"]);
+    let before = network.agent(0).service("web").index;
+    network.with(0, crate::Registry::confirm_failures);
+    assert!(network.offered(0, "web").is_empty());
+    assert!(network.agent(0).service("web").index > before);
 }

@@ -35,7 +35,7 @@ fn resume(network: &mut Network, agent: usize, file: &[u8]) {
 
 #[test]
 fn partition_sides_stay_available_and_merge() {
-    let mut network = Network::new(5, 1);
+    let mut network = Network::configured(5, 1, |config| config.health.has_guard = true);
     for agent in 0..5 {
         network.register(agent, &[instance(&name(agent), &format!("old-{agent}"), "web")]);
     }
@@ -160,4 +160,16 @@ fn membership_churn_does_not_affect_other_instances() {
             assert_eq!(network.offered(agent, "web").len(), 3);
         }
     }
+}
+
+#[test]
+fn an_agent_that_restarts_while_it_is_cut_off_serves_its_saved_view() {
+    let mut network = web(3, 4, 3);
+    network.deregister(0, &RecordKey::Service(name(0), "web".into()));
+    let file = save(&mut network, 0);
+    network.cut(&[&[0], &[1, 2]], true);
+    network.run(MINUTE);
+    resume(&mut network, 0, &file);
+    network.run(HOUR);
+    assert_eq!(network.offered(0, "web").len(), 2);
 }

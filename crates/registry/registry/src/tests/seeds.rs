@@ -18,6 +18,7 @@ use std::time::Duration;
 fn hasty(config: &mut Config) {
     config.tombstone_min = 20 * SECOND;
     config.exchange_max_bytes = 2000;
+    config.health.has_guard = config.generation.is_multiple_of(2);
     config.health.guard_max = MINUTE;
     config.health.last_max = 5 * MINUTE;
 }

@@ -43,6 +43,8 @@ pub struct AgentFiles {
     registry_state: Option<RegistrySnapshot>,
     /// The access control in the agent's configuration.
     pub(super) acl: Arc<TokenStore>,
+    /// Whether the agent's configuration turns on the mass-failure guard.
+    pub(super) has_guard: bool,
 }
 
 impl AgentFiles {
@@ -167,8 +169,9 @@ impl AgentProcess {
             body: WEB_SERVICE_JSON.to_owned(),
         };
         self.disk.acl = Arc::clone(&store);
-        let files =
+        let mut files =
             ReloadableConfig { definitions: vec![web], acl: store, ..ReloadableConfig::default() };
+        files.health.has_guard = self.disk.has_guard;
         self.core.configure(now, &files, out).expect("the definition is valid");
         self.save_local_state(now);
     }

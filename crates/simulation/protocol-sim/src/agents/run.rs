@@ -76,7 +76,10 @@ pub fn simulate(mut input: sim_kit::RunContext) -> SeedReport {
     // The last host is the twin: it has the same name as the third host.
     let agents = rng.between(4, 7) as usize;
     let names = (0..agents).chain([DUPLICATED_HOST]).map(|number| format!("a{number}"));
-    let mut cluster = GossipCluster::new(Config::lan("dc1"), names, rng.next_u64());
+    let mut cluster = GossipCluster::<AgentProcess>::new(Config::lan("dc1"), names, rng.next_u64());
+    for host in cluster.hosts.iter_mut().skip(1).step_by(2) {
+        host.stored.has_guard = true;
+    }
     input.parameters = format!("{agents} agents");
     input.trace.name = |host| format!("host {host}");
     cluster.trace = std::mem::take(&mut input.trace);
@@ -343,6 +346,11 @@ impl AgentSimulation {
         let (absent, pruned) = (1, 3);
         [absent, pruned].into_iter().for_each(|host| self.cluster.stop(host, HostStatus::Off));
         self.advance_time(8 * SECOND)?;
+        self.expect_resolved_within("dead", 5, |simulation| {
+            let web = query_registry(&mut simulation.cluster, 0, |it| it.service("web"))?;
+            let dead = web.offered_instances().find(|it| ["a1", "a3"].contains(&&*it.node.name))?;
+            Some(format!("host 0 offers web on {}", dead.node.name))
+        })?;
         send_http_request(&mut self.cluster, 0, "PUT", "/v1/agent/force-leave/a3?prune", "");
         self.start_agent(absent)?;
         self.expect_resolved_within("prune", 10, |simulation| {

@@ -95,16 +95,18 @@ fn external_service_outlives_the_agent_that_registered_it() {
 }
 
 #[test]
-fn guard_is_visible_in_http_and_dns_and_can_be_switched_off() {
+fn a_dead_host_is_offered_only_with_the_guard() {
     let agent = Agent::started("a", "");
     let mut lost = Agent::started("b", &(agent.join() + "service { name = \"db\" }"));
     agent.shows("health/service/db?passing", r#""Node":"b""#, true);
     assert_eq!(agent.resolve("db.service.consul"), "NoError A:0");
     lost.stop(Signal::KILL);
-    agent.shows("health/service/db?passing", "X-Quorate-Guard: 1 of 1 instances", true);
-    assert_eq!(agent.resolve("db.service.consul"), "NoError A:0 TXT:0");
-    agent.write("conf/more.hcl", "quorate { guard { enabled = false } }");
-    agent.put("agent/reload", "");
+    agent.shows("health/state/critical", "serfHealth", true);
     assert!(agent.get("health/service/db?passing").ends_with("[]"));
+    assert!(agent.get("health/service/db").contains(r#""Status":"critical""#));
     assert_eq!(agent.resolve("db.service.consul"), "NoError");
+    agent.write("conf/more.hcl", "quorate { guard { enabled = true } }");
+    agent.put("agent/reload", "");
+    assert!(agent.get("health/service/db?passing").contains("X-Quorate-Guard: 1 of 1 instances"));
+    assert_eq!(agent.resolve("db.service.consul"), "NoError A:0 TXT:0");
 }

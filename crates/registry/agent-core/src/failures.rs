@@ -1,0 +1,44 @@
+//! Tells the registry which failures the cluster has declared, and which only this agent has seen.
+
+use crate::machine::{AgentCore, Output, PendingOutputs};
+use base::{Machine, Time};
+use registry::MembershipState;
+use std::time::Duration;
+use swim::RequestFailure;
+
+impl AgentCore {
+    /// Call it when gossip declares a member dead, before the registry learns of that.
+    pub(crate) fn weigh_failure(&mut self, name: &str) {
+        let silence = self.swim.member(name).and_then(|member| member.silence);
+        let Some((failure, accusers)) = silence else { return };
+        let is_sole_accuser = accusers == [self.swim.me().name.clone()];
+        // A refused connection shows that the network works, and that the process has exited.
+        if is_sole_accuser && failure != RequestFailure::Refused {
+            self.registry.report_unconfirmed_failure(name);
+        }
+    }
+
+    /// Confirms all failures if an ack has just shown that this agent is not cut off.
+    pub(crate) fn confirm_failures_on_ack(&mut self, pending: &mut PendingOutputs<'_>) {
+        let Some((first, last)) = self.swim.ack_series() else { return };
+        if last == pending.now && last.since(first) >= REJOIN_MAX {
+            self.registry.confirm_failures(pending.now, &mut pending.commands);
+        }
+    }
+
+    /// Reports the hosts that had died before this agent joined. Gossip raises no event for them.
+    pub(crate) fn report_earlier_failures(&mut self, now: Time, out: &mut Vec<Output>) {
+        let is_dead = |name: &&str| self.swim.member(name).is_some_and(|it| !it.state.is_living());
+        let dead: Vec<String> =
+            self.registry.unnamed_owners().filter(is_dead).map(str::to_owned).collect();
+        for name in dead {
+            let failure = registry::Input::Member { name, presence: MembershipState::Failed };
+            self.with_registry(now, out, |registry, commands| {
+                registry.handle(now, failure, commands)
+            });
+        }
+    }
+}
+
+/// How long an agent that was cut off may need to learn which members are in fact alive.
+const REJOIN_MAX: Duration = Duration::from_secs(5);
