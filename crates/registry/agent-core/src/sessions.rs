@@ -9,7 +9,8 @@
 //! A client can renew a session through any agent, which then writes the session's znode. The
 //! keeper polls the znode's version, and ends a session only if that version is still the same.
 //!
-//! Invariant: after a renewal, a session does not expire until twice its TTL has passed.
+//! Invariant: after a renewal, a session does not expire until twice its TTL has passed. A
+//! session that is renewed does not need its agent, unless it depends on `serfHealth`.
 
 use base::Time;
 use consul::kv::SessionRecord;
@@ -135,15 +136,15 @@ impl SessionExpiryTracker {
             let failure = if tracked.session.agent == self.me {
                 failed_check_message(registry, &tracked.session)
             } else {
-                tracked.disconnect_end_reason(now)
+                tracked.member_check_failure()
             };
             if let Some(why) = failure {
                 // A renewal does not save such a session, so any version will do.
                 requests.push(SessionExpiryRequest::End { id: id.clone(), version: None, why });
-            } else if tracked.expiry().is_some_and(|expiry| expiry <= now) {
+            } else if let Some(why) = tracked.timeout_reason(now) {
                 // A renewal since the last read has changed the version, and makes this fail.
                 let version = tracked.version.map(|(version, _)| version);
-                let why = "its TTL has expired".to_owned();
+                let why = why.to_owned();
                 requests.push(SessionExpiryRequest::End { id: id.clone(), version, why });
             } else if tracked.next_read <= now {
                 tracked.next_read = now + tracked.read_interval();
@@ -176,12 +177,23 @@ impl TrackedSession {
         }
     }
 
-    /// The reason why a disconnected agent's session must end now, if any. The expiry of the TTL is
-    /// not considered here.
-    fn disconnect_end_reason(&self, now: Time) -> Option<String> {
-        let since = self.abandoned?;
+    /// Why a disconnected agent's session must end now, even if it is renewed.
+    fn member_check_failure(&self) -> Option<String> {
         let needs_agent = self.session.node_checks.iter().any(|check| check == MEMBER_CHECK);
-        (needs_agent || since + ABSENCE_MAX <= now).then(|| "its agent is gone".to_owned())
+        (needs_agent && self.abandoned.is_some()).then(|| "its agent is gone".to_owned())
+    }
+
+    /// Why the session must end now, unless it has just been renewed.
+    fn timeout_reason(&self, now: Time) -> Option<&'static str> {
+        if self.expiry().is_some_and(|expiry| expiry <= now) {
+            return Some("its TTL has expired");
+        }
+        if self.session.has_no_agent {
+            return None;
+        }
+        let (_, renewed) = self.version?;
+        let unused_since = self.abandoned?.max(renewed);
+        (unused_since + ABSENCE_MAX <= now).then_some("its agent is gone, and it is not renewed")
     }
 }
 

@@ -233,44 +233,77 @@ fn records_bring_the_default_policy_that_protects_them() {
     assert!(agent.core.agent_info().acl.denies_by_default());
 }
 
-#[test]
-fn reaper_ends_the_sessions_of_an_absent_agent_as_consul_does() {
+fn session(agent: &str, checks: &[&str], ttl_ms: u64) -> SessionRecord {
+    let node_checks = checks.iter().map(|check| (*check).to_owned()).collect();
+    SessionRecord { agent: agent.into(), node_checks, ttl_ms, ..SessionRecord::default() }
+}
+
+/// Runs a reaper for ten days, during which only the agent `here` is connected. Clients renew every
+/// 10 seconds until `last_renewal`. Asserts which sessions end, at which version and in which second.
+#[track_caller]
+fn assert_reaped(
+    sessions: &[(&str, SessionRecord)],
+    last_renewal: u64,
+    expected: &[(&str, Option<i32>, u64)],
+) {
     let registry = registry::Registry::new(registry::Config::new("r", 1), Time::ZERO, Rng::new(1));
-    let session = |agent: &str, checks: &[&str], ttl_ms| {
-        let node_checks = checks.iter().map(|check| (*check).to_owned()).collect();
-        SessionRecord { agent: agent.into(), node_checks, ttl_ms, ..SessionRecord::default() }
-    };
-    let sessions = BTreeMap::from([
-        ("serf".to_owned(), session("gone", &["serfHealth"], 0)),
-        ("ttl".to_owned(), session("gone", &["other"], 10_000)),
-        ("plain".to_owned(), session("gone", &[], 0)),
-        ("present".to_owned(), session("here", &["serfHealth"], 10_000)),
-        ("ephemeral".to_owned(), session("", &["serfHealth"], 10_000)),
-    ]);
+    let sessions = sessions.iter().map(|(id, it)| ((*id).to_owned(), it.clone())).collect();
     let mut keeper = SessionExpiryTracker::new("r".into());
     keeper.track_sessions_to_reap(Time::ZERO, &sessions, &BTreeSet::from(["here".to_owned()]));
     let mut ended = Vec::new();
-    while let Some(now) = keeper.deadline() {
+    while let Some(now) = keeper.deadline().filter(|now| now.as_millis() / 1000 < 10 * DAY) {
+        let second = now.as_millis() / 1000;
         for request in keeper.due_requests(now, &registry) {
             match request {
-                // Simulate a renewal every 10 seconds, with the last one at 30 seconds.
                 SessionExpiryRequest::Read(id) => {
-                    keeper.observe_version(now, &id, Some((now.as_millis() / 10_000).min(3) as i32))
+                    keeper.observe_version(now, &id, Some((second.min(last_renewal) / 10) as i32));
                 }
                 SessionExpiryRequest::End { id, version, .. } => {
                     keeper.observe_version(now, &id, None);
-                    ended.push((id, version, now.as_millis() / 1000));
+                    ended.push((id, version, second));
                 }
             }
         }
     }
+    let ended = Vec::from_iter(ended.iter().map(|(id, version, at)| (&**id, *version, *at)));
+    assert_eq!(ended, expected);
+}
+
+/// In seconds.
+const DAY: u64 = 24 * 3600;
+
+#[test]
+fn reaper_ends_the_sessions_of_an_absent_agent_as_consul_does() {
+    let sessions = [
+        ("serf", session("gone", &["serfHealth"], 0)),
+        ("ttl", session("gone", &["other"], 10_000)),
+        ("plain", session("gone", &[], 0)),
+        ("present", session("here", &["serfHealth"], 10_000)),
+        ("ephemeral", session("", &["serfHealth"], 10_000)),
+    ];
     let expected = [
         ("serf", None, 0),
         ("present", Some(3), 50),
         ("ttl", Some(3), 50),
-        ("plain", None, 72 * 3600),
+        // The reaper sees the last renewal at its next read, after a minute.
+        ("plain", Some(3), 60 + 3 * DAY),
     ];
-    assert_eq!(ended, expected.map(|(id, version, at)| (id.to_owned(), version, at)));
+    assert_reaped(&sessions, 30, &expected);
+}
+
+#[test]
+fn a_renewed_session_outlives_its_agent() {
+    let sessions = [("ttl", session("gone", &[], 600_000)), ("plain", session("gone", &[], 0))];
+    let version = Some(5 * DAY as i32 / 10);
+    let expected = [("ttl", version, 5 * DAY + 1200), ("plain", version, 8 * DAY)];
+    assert_reaped(&sessions, 5 * DAY, &expected);
+}
+
+#[test]
+fn a_session_from_a_consul_server_ends_only_by_its_ttl() {
+    let imported = |ttl_ms| SessionRecord { has_no_agent: true, ..session("gone", &[], ttl_ms) };
+    let sessions = [("ttl", imported(10_000)), ("plain", imported(0))];
+    assert_reaped(&sessions, 0, &[("ttl", Some(0), 20)]);
 }
 
 #[test]

@@ -182,7 +182,8 @@ impl EnsembleClient {
             // Without its agent, the session would end at once, and free locks on which its client
             // still relies. Only a server can stand in for that agent.
             if !present.contains(&record.agent) {
-                if self.is_external() || absent_nodes == AbsentNodes::NeverMove {
+                record.has_no_agent = absent_nodes == AbsentNodes::NeverMove;
+                if self.is_external() || record.has_no_agent {
                     record.node_checks.clear();
                 } else {
                     self.record_heartbeat(&record.agent, Some(LATE_AGENT_GRACE)).await?;

@@ -16,6 +16,10 @@ pub struct SessionRecord {
     /// agent ran the previous release. The session's znode is then ephemeral, and disappears with
     /// that agent's process.
     pub agent: String,
+    /// Whether it was imported from a node that will never run an agent. The absence of `agent` then
+    /// says nothing about the session's client.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_no_agent: bool,
     /// The lock delay in milliseconds: how long the session's keys cannot be locked after it ends.
     pub delay_ms: u64,
     /// Whether the keys that it holds are deleted with it.
