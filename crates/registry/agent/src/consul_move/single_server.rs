@@ -2,7 +2,7 @@
 //!
 //! A server that leaves accepts writes for a few more seconds. It then refuses all new requests for
 //! `leave_drain_time`, even stale reads, and exits. Blocking queries from before that time show
-//! whether the last read was final.
+//! whether the last read was final. A later query also hangs until the exit, and shows nothing.
 
 use super::export::{StateReader, with_query};
 use super::keys::parse_list;
@@ -49,11 +49,11 @@ pub(super) fn read_and_leave(
     }
     lists.push(keys);
     say("Consul has one server, which leaves now.");
-    server.leave_while_following(lists)
+    server.leave_while_following(&lists)
 }
 
 impl<'a> SingleServer<'a> {
-    fn leave_while_following(&self, lists: Vec<WatchedList>) -> Result<(), String> {
+    fn leave_while_following(&self, lists: &[WatchedList]) -> Result<(), String> {
         let (leave, is_final) = std::thread::scope(|scope| {
             let mut followers = Vec::new();
             for list in lists {
@@ -76,26 +76,28 @@ impl<'a> SingleServer<'a> {
     }
 
     /// Reads the state whenever the list changes. Returns whether the last read was final.
-    fn follow(&self, mut list: WatchedList) -> bool {
-        loop {
-            let is_unchanged = self.stays_unchanged(&list, "30s") == Ok(true);
-            if self.has_leave_ended.load(Ordering::SeqCst) || !self.is_serving() {
-                return is_unchanged;
-            }
-            if let Ok(newer) = self.catch_up(&list.path) {
-                list = newer;
-            }
+    fn follow(&self, list: &WatchedList) -> bool {
+        let mut is_current = self.stays_unchanged(list, "30s") == Ok(true);
+        while !self.has_leave_ended.load(Ordering::SeqCst) && self.is_serving() {
+            is_current = self.read_and_watch(&list.path) == Ok(true);
         }
+        is_current
     }
 
-    /// Brings the export up to date after a change of this list.
-    fn catch_up(&self, path: &str) -> Result<WatchedList, String> {
+    /// Brings the export up to date after a change of this list, and waits for the next change.
+    /// Returns whether none came.
+    fn read_and_watch(&self, path: &str) -> Result<bool, String> {
         let list = self.watch(path)?;
-        let is_affected = self.lock_reader().is_affected(self.consul, path)?;
-        if is_affected {
-            self.read_state()?;
-        }
-        Ok(list)
+        std::thread::scope(|scope| {
+            let watch = scope.spawn(|| self.stays_unchanged(&list, "30s"));
+            let is_affected = self.lock_reader().is_affected(self.consul, path)?;
+            if is_affected {
+                self.read_state()?;
+            }
+            // A response shows that Consul still accepted requests after the watch had begun.
+            let is_read_current = self.watch(path)?.index == list.index;
+            Ok(watch.join().expect("a watch does not panic")? && is_read_current)
+        })
     }
 
     fn watch(&self, path: &str) -> Result<WatchedList, String> {
@@ -147,23 +149,33 @@ const QUIET_EXPORT: &str =
 mod tests {
     use crate::export_consul;
     use serde_json::json;
+    use std::sync::OnceLock;
     use std::sync::atomic::{AtomicBool, Ordering};
+
+    /// The response of a leader that has no data and no ACLs.
+    fn empty_server(path: &str) -> (u16, String) {
+        let body = match path {
+            "/v1/acl/token/self" => return (401, String::new()),
+            "/v1/status/leader" => json!("10.0.0.1:8300"),
+            "/v1/status/peers" => json!(["10.0.0.1:8300"]),
+            "/v1/agent/self" => json!({ "Stats": { "consul": { "leader": "true" } } }),
+            _ => json!([]),
+        };
+        (200, body.to_string())
+    }
 
     /// Exports from a server whose lists have the index 7, until a watch of `path` ends like this.
     /// Returns the error, and whether the server has left.
     fn export(path: &str, watch: &Result<Option<u64>, String>) -> (Option<String>, bool) {
         let has_left = AtomicBool::new(false);
         let respond = |_, path: &str, _: &str| {
-            let body = match path {
-                "/v1/agent/leave" => json!(has_left.swap(true, Ordering::SeqCst)),
-                "/v1/kv/quorate" => return Ok((500, "No cluster leader".to_owned())),
-                "/v1/acl/token/self" => return Ok((401, String::new())),
-                "/v1/status/leader" => json!("10.0.0.1:8300"),
-                "/v1/status/peers" => json!(["10.0.0.1:8300"]),
-                "/v1/agent/self" => json!({ "Stats": { "consul": { "leader": "true" } } }),
-                _ => json!([]),
-            };
-            Ok((200, body.to_string()))
+            if path == "/v1/agent/leave" {
+                has_left.store(true, Ordering::SeqCst);
+            }
+            match path {
+                "/v1/kv/quorate" => Ok((500, "No cluster leader".to_owned())),
+                _ => Ok(empty_server(path)),
+            }
         };
         let read_index = |request: &str| {
             let is_watch = request.starts_with(path) && request.ends_with("index=7");
@@ -185,6 +197,52 @@ mod tests {
     fn a_broken_watch_of_a_running_server_does_not_count_as_quiet() {
         let reset = "connection reset".to_owned();
         assert_eq!(export("/v1/kv/", &Err(reset.clone())), (Some(reset), false));
+    }
+
+    /// Exports from a server that creates a session while it leaves. It then responds to requests up
+    /// to the one for `last_path`, and holds all later ones until it exits. Returns the error.
+    fn export_with_late_session(last_path: &str) -> Option<String> {
+        let (has_changed, exit) = (AtomicBool::new(false), OnceLock::new());
+        let exited = || "connection closed".to_owned();
+        let respond = |_, path: &str, _: &str| {
+            if path == "/v1/agent/leave" {
+                exit.wait();
+            } else if exit.get().is_some() {
+                return Err(exited());
+            } else if path == last_path && has_changed.load(Ordering::SeqCst) {
+                exit.get_or_init(|| ());
+            }
+            Ok(empty_server(path))
+        };
+        let read_index = |request: &str| {
+            if request.contains("wait=30s") {
+                let is_sessions = request.starts_with("/v1/session/list");
+                if is_sessions && !has_changed.swap(true, Ordering::SeqCst) {
+                    return Ok(Some(8));
+                }
+                exit.wait();
+            }
+            if exit.get().is_some() {
+                return Err(exited());
+            }
+            Ok(Some(7 + u64::from(has_changed.load(Ordering::SeqCst))))
+        };
+        export_consul(&respond, &read_index, &|_| ()).err()
+    }
+
+    #[test]
+    fn a_read_that_fails_while_the_server_drains_fails_the_export() {
+        for last_path in ["/v1/kv/quorate", "/v1/kv/?recurse"] {
+            let error = export_with_late_session(last_path);
+            assert!(error.unwrap().contains("may have changed just before it exited"));
+        }
+    }
+
+    /// The list of nodes is the last part of a read.
+    #[test]
+    fn a_watch_that_may_have_begun_during_the_drain_does_not_count_as_quiet() {
+        let error = export_with_late_session("/v1/catalog/nodes");
+        assert!(error.unwrap().contains("may have changed just before it exited"));
     }
 
     #[test]

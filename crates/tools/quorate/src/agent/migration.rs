@@ -6,7 +6,6 @@ use clap::Args;
 use serde_json::{Value, json};
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 /// The Consul to read.
@@ -63,26 +62,35 @@ pub(super) fn export_consul(
     out: &mut impl Write,
 ) -> Result<(), BoxError> {
     let consul = from.build_client()?;
-    // An earlier export may be the only copy. A path that cannot be written must fail while Consul
-    // still runs.
-    if path.metadata().is_ok_and(|file| file.len() > 0) {
+    // An earlier export may be the only copy.
+    if path.symlink_metadata().is_ok_and(|file| file.len() > 0 || !file.is_file()) {
         return Err(format!("{}: the file exists", path.display()).into());
     }
-    let file = File::options().write(true).create(true).truncate(true).mode(0o600).open(path);
-    let file = file.map_err(|error| format!("{}: {error}", path.display()))?;
+    let absolute = std::path::absolute(path)?;
+    let directory = absolute.parent().unwrap_or(&absolute);
+    let with_path = |error| format!("{}: {error}", path.display());
+    // A directory that cannot be written must fail while Consul still runs.
+    tempfile::tempfile_in(directory).map_err(with_path)?;
     let export = agent::export_consul(
         &|method, path, body| send_request(&consul, &from.consul, method, path, body),
         &|path| read_index(&consul, &from.consul, path),
         &|instruction| eprintln!("{instruction}"),
     );
     let export = export.map_err(|error| format!("nothing was exported: {error}"))?;
-    let mut writer = BufWriter::new(&file);
-    serde_json::to_writer(&mut writer, &export)?;
-    writer.flush()?;
-    file.sync_all()?;
+    write_export(&export, directory, path).map_err(with_path)?;
     let (keys, sessions) = (export.keys.len(), export.sessions.len());
     writeln!(out, "exported: keys {keys}, sessions {sessions}")?;
     Ok(writeln!(out, "Stop this server too, and do not start Consul again.")?)
+}
+
+/// The file gets its name only when it is complete. Only its owner can read it.
+fn write_export(export: &ConsulExport, directory: &Path, path: &Path) -> std::io::Result<()> {
+    let mut writer = BufWriter::new(tempfile::NamedTempFile::new_in(directory)?);
+    serde_json::to_writer(&mut writer, export)?;
+    let file = writer.into_inner()?;
+    file.as_file().sync_all()?;
+    file.persist(path)?;
+    File::open(directory)?.sync_all()
 }
 
 pub(super) fn import_consul(

@@ -62,6 +62,19 @@ fn moved_hosts_use_consuls_locks_until_the_import() {
 }
 
 #[test]
+fn a_failed_export_leaves_no_file_and_keeps_an_earlier_one() {
+    let stopped = Agent::new("consul", "");
+    let address = format!("127.0.0.1:{}", stopped.http);
+    let export = || stopped.run(&["agent", "export-consul", "export.json", "--consul", &address]);
+    let (is_done, text) = export();
+    assert!(!is_done && text.contains("nothing was exported"), "{text}");
+    assert_eq!(std::fs::read_dir(stopped.path("")).unwrap().count(), 1, "only conf");
+    stopped.write("export.json", "earlier");
+    assert!(export().1.contains("the file exists"));
+    assert_eq!(stopped.read("export.json"), "earlier");
+}
+
+#[test]
 fn a_server_in_consuls_data_directory_waits_for_the_import() {
     let mut server = new_server("s", 1, "");
     std::fs::create_dir_all(server.path("data/raft")).unwrap();
