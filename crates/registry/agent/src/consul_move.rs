@@ -12,5 +12,6 @@ mod proxy;
 mod single_server;
 
 pub use export::{ConsulExport, export_consul};
-pub use import::{ConsulImportReport, import_consul};
-pub(crate) use proxy::{ConsulKeyProxy, forward_to_consul};
+pub(crate) use import::ASSUME_STOPPED_PARAMETER;
+pub use import::{ConsulImportReport, ConsulStopCheck, import_consul};
+pub(crate) use proxy::{ConsulKeyProxy, ConsulStatus, ask_bridges_about_consul, forward_to_consul};

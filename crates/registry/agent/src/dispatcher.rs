@@ -75,7 +75,10 @@ impl PeerRequestDispatcher {
                 self.http_api.handle_forwarded_request(&request).await,
             ))),
             // Other datacenters have their own keys, and so their own bridges.
-            PeerRequest::ConsulKeys(_) if is_from_afar => None,
+            PeerRequest::ConsulKeys(_) | PeerRequest::ConsulStatus if is_from_afar => None,
+            PeerRequest::ConsulStatus => {
+                Some(encode_response(&self.consul_keys.as_ref()?.probe().await))
+            }
             PeerRequest::ConsulKeys(request) => {
                 let response = self.consul_keys.as_ref()?.send(request).await;
                 Some(encode_response(&ForwardedResponse::for_peer(response)))

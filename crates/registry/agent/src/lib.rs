@@ -57,7 +57,9 @@ pub use crate::bridge::BridgeTarget as Bridge;
 pub use acl_files::parse_rules;
 pub use acl_import::{AclImportReport, import_acls};
 pub use agent::{Agent, ControlRequest};
-pub use consul_move::{ConsulExport, ConsulImportReport, export_consul, import_consul};
+pub use consul_move::{
+    ConsulExport, ConsulImportReport, ConsulStopCheck, export_consul, import_consul,
+};
 pub use ensemble::check_ensemble_acls;
 pub use explain::{InstanceExplanation, ReasonJson};
 pub use host::GossipHost;

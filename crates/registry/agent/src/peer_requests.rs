@@ -49,6 +49,10 @@ pub(crate) enum PeerRequest {
     /// [`ForwardedResponse`](crate::datacenters::ForwardedResponse).
     #[n(6)]
     ConsulKeys(#[n(0)] ForwardedHttpRequest),
+    /// Asks the receiver's bridge whether Consul runs. The response is a
+    /// [`ConsulStatus`](crate::consul_move::ConsulStatus).
+    #[n(7)]
+    ConsulStatus,
 }
 
 /// A forwarded HTTP request.

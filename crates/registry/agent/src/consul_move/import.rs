@@ -1,6 +1,6 @@
 //! Gives the agents an export of Consul, and has them serve keys from then on.
 
-use super::export::ConsulExport;
+use super::export::{ConsulExport, with_query};
 use super::external::write_registrations;
 use crate::acl_import::{AclImportReport, SendRequest};
 use consul::{ConsulKey, IMPORT_PATH, ImportBatch};
@@ -15,6 +15,15 @@ pub struct ConsulImportReport {
     pub external_problems: Vec<String>,
 }
 
+/// How an import learns that Consul has stopped, if the move has had a bridge.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ConsulStopCheck {
+    /// Consul's address must refuse a bridge's connection.
+    AskBridges,
+    /// The operator has made sure of it.
+    Assume,
+}
+
 /// Imports the ACLs, the external nodes, the keys and the sessions. An interrupted import can be
 /// run again.
 ///
@@ -22,20 +31,28 @@ pub struct ConsulImportReport {
 /// If the agent refuses, as it does once an import is complete.
 pub fn import_consul(
     export: ConsulExport,
+    stop_check: ConsulStopCheck,
     agent: SendRequest<'_>,
 ) -> Result<ConsulImportReport, String> {
+    let batches: SendRequest<'_> = &|method, path, body| match stop_check {
+        ConsulStopCheck::AskBridges => agent(method, path, body),
+        ConsulStopCheck::Assume => agent(method, &with_query(path, ASSUME_STOPPED_PARAMETER), body),
+    };
     // The ACLs of a second import would bring back the tokens that have been revoked since.
-    send_batch(agent, &ImportBatch::default())?;
+    send_batch(batches, &ImportBatch::default())?;
     let acls = export.acls.map(|acls| acls.write(agent)).transpose()?;
     let external_problems = write_registrations(agent, &export.external)?;
     // A session's TTL runs from its import, so the locks come last.
     let (free, locked) = export.keys.into_iter().partition(|key| key.session.is_none());
-    send_keys(agent, free)?;
+    send_keys(batches, free)?;
     for sessions in export.sessions.chunks(BATCH_MAX) {
-        send_batch(agent, &ImportBatch { sessions: sessions.to_vec(), ..ImportBatch::default() })?;
+        send_batch(
+            batches,
+            &ImportBatch { sessions: sessions.to_vec(), ..ImportBatch::default() },
+        )?;
     }
-    send_keys(agent, locked)?;
-    send_batch(agent, &ImportBatch { is_last: true, ..ImportBatch::default() })?;
+    send_keys(batches, locked)?;
+    send_batch(batches, &ImportBatch { is_last: true, ..ImportBatch::default() })?;
     Ok(ConsulImportReport { acls, external_problems })
 }
 
@@ -64,6 +81,8 @@ fn send_batch(agent: SendRequest<'_>, batch: &ImportBatch) -> Result<(), String>
     }
 }
 
+/// Tells the agent of [`ConsulStopCheck::Assume`].
+pub(crate) const ASSUME_STOPPED_PARAMETER: &str = "assume-stopped";
 /// Keys or sessions in one request.
 const BATCH_MAX: usize = 64;
 /// Half of what one write to the ensemble may have. A larger key goes alone.

@@ -8,7 +8,26 @@ use crate::host::GossipHost;
 use crate::peer_requests::{ForwardedHttpRequest, PeerRequest, PeerRequestEnvelope};
 use crate::start::StartError;
 use consul::{ApiRequest, ApiResponse};
+use minicbor::{Decode, Encode};
+use std::io::ErrorKind;
+use std::time::Duration;
+use tokio::net::TcpStream;
 use web::http::Request;
+
+/// What bridges find at Consul's address. Among several findings, the greatest counts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(index_only)]
+pub(crate) enum ConsulStatus {
+    /// Consul or the bridge is silent, which shows nothing.
+    #[n(0)]
+    Unknown,
+    /// The host refuses the connection.
+    #[n(1)]
+    Stopped,
+    /// Even a Consul that has no leader can get one back.
+    #[n(2)]
+    Running,
+}
 
 /// A bridge's connection to Consul for its callers. It never sends the bridge's own token.
 #[derive(Debug)]
@@ -18,6 +37,14 @@ impl ConsulKeyProxy {
     pub(crate) fn new(bridge: &ConsulBridgeConfig) -> Result<Option<ConsulKeyProxy>, StartError> {
         let without_token = ConsulBridgeConfig { token_file: None, ..bridge.clone() };
         Ok(build_consul_client(&without_token)?.map(ConsulKeyProxy))
+    }
+
+    pub(crate) async fn probe(&self) -> ConsulStatus {
+        match tokio::time::timeout(PROBE_MAX, TcpStream::connect(self.0.address())).await {
+            Ok(Ok(_)) => ConsulStatus::Running,
+            Ok(Err(error)) if error.kind() == ErrorKind::ConnectionRefused => ConsulStatus::Stopped,
+            Ok(Err(_)) | Err(_) => ConsulStatus::Unknown,
+        }
     }
 
     pub(crate) async fn send(&self, forwarded: ForwardedHttpRequest) -> ApiResponse {
@@ -85,6 +112,21 @@ pub(crate) async fn forward_to_consul(
     unavailable("no bridge with forward_keys responds")
 }
 
+pub(crate) async fn ask_bridges_about_consul(
+    host: &GossipHost,
+    view: &ClusterView,
+) -> ConsulStatus {
+    let message = PeerRequestEnvelope { datacenter: None, request: PeerRequest::ConsulStatus };
+    let mut status = ConsulStatus::Unknown;
+    for bridge in view.bridges.iter().filter(|it| it.is_alive) {
+        let answer = host.send_peer_message(bridge.address, &message, 2 * PROBE_MAX).await;
+        if let Some(found) = answer.and_then(|it| minicbor::decode(&it).ok()) {
+            status = status.max(found);
+        }
+    }
+    status
+}
+
 fn unavailable(cause: &str) -> ApiResponse {
     let text = format!(
         "No cluster leader: keys and locks are still Consul's, but {cause}. \
@@ -95,3 +137,5 @@ fn unavailable(cause: &str) -> ApiResponse {
 
 /// Consul ignores it. It ends a loop if the bridge's URL leads back to this cluster.
 const FORWARDED_PARAMETER: &str = "forwarded-by-quorate";
+/// How long a bridge waits for a connection to Consul when it is asked whether Consul runs.
+const PROBE_MAX: Duration = Duration::from_secs(2);

@@ -6,6 +6,7 @@
 //! [`KeysHome::Consul`].
 
 use super::{EnsembleClient, EnsembleError, RETRY_DELAY};
+use crate::cluster_view::ClusterView;
 use crate::options::AgentOptions;
 use consul::kv::ZnodeLayout;
 use consul::{ApiResponse, ConsulKey, ConsulSession, ImportBatch};
@@ -75,7 +76,20 @@ impl EnsembleClient {
                  Consul's: to move those, delete the agents' keys and restart this agent"
             );
         }
-        self.read_keys_home(client).await.map(drop)
+        let (home, _) = self.read_keys_home(client).await?;
+        if home == KeysHome::Consul && !ClusterView::current(&self.0.host).bridges.is_empty() {
+            match client.create(&self.0.layout.bridge_marker(), "").await {
+                Ok(_) | Err(Error::NodeExists) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the move has had a bridge. Gossip forgets a bridge that has left.
+    pub(crate) async fn has_had_bridge(&self) -> Result<bool, EnsembleError> {
+        let client = self.connected_client().await?;
+        Ok(client.exists(&self.0.layout.bridge_marker()).await?.is_some())
     }
 
     pub(super) async fn follow_keys_home(self, client: Client) {

@@ -1,7 +1,7 @@
 //! The agent's side of a [move from Consul](crate::consul_move).
 
 use super::HttpApi;
-use crate::consul_move::forward_to_consul;
+use crate::consul_move::{ASSUME_STOPPED_PARAMETER, ConsulStatus, ask_bridges_about_consul};
 use crate::ensemble::{AbsentNodes, EnsembleClient, KeysHome};
 use consul::{ApiRequest, ApiResponse, ImportBatch};
 
@@ -20,10 +20,11 @@ impl HttpApi {
         self.require_one_store()?;
         let batch = ImportBatch::parse(request.body, &*self.token_rules(request)?)?;
         ensemble.require_open_import().await.map_err(|error| ensemble.error_response(&error))?;
-        if batch.keys.is_empty() && batch.sessions.is_empty() {
+        let has_bridge = !self.cluster_view().bridges.is_empty()
+            || ensemble.has_had_bridge().await.map_err(|error| ensemble.error_response(&error))?;
+        if has_bridge && batch.keys.is_empty() && batch.sessions.is_empty() {
             self.require_stopped_consul(request).await?;
         }
-        let has_bridge = !self.cluster_view().bridges.is_empty();
         let absent_nodes = if has_bridge { AbsentNodes::NeverMove } else { AbsentNodes::MoveLater };
         let imported = ensemble.import_batch(&batch, &self.0.datacenters.own, absent_nodes).await;
         imported.map_err(|error| ensemble.error_response(&error))?;
@@ -32,14 +33,14 @@ impl HttpApi {
 
     /// Consul may have got its quorum back since the export.
     async fn require_stopped_consul(&self, import: &ApiRequest<'_>) -> Result<(), ApiResponse> {
-        let read = ApiRequest::new("GET", "/v1/kv/quorate?consistent", b"")?;
-        let read = ApiRequest { token: import.token_secret(), ..read };
-        if forward_to_consul(&self.0.host, &self.cluster_view(), &read).await.status == 500 {
+        if import.parameter(ASSUME_STOPPED_PARAMETER).is_some() {
             return Ok(());
         }
-        let text = "Consul still answers the bridge, so it could grant the same locks: run \
-                    `quorate agent export-consul`, and stop all of Consul's servers";
-        Err(ApiResponse::text(409, text))
+        match ask_bridges_about_consul(&self.0.host, &self.cluster_view()).await {
+            ConsulStatus::Stopped => Ok(()),
+            ConsulStatus::Running => Err(ApiResponse::text(409, STILL_RUNS)),
+            ConsulStatus::Unknown => Err(ApiResponse::text(409, MAY_STILL_RUN)),
+        }
     }
 
     /// Refuses a session while a bridge shows that Consul runs, and may grant the same locks. A site
@@ -65,6 +66,11 @@ impl HttpApi {
     }
 }
 
+const STILL_RUNS: &str = "Consul still answers the bridge, so it could grant the same locks: run \
+    `quorate agent export-consul`, and stop all of Consul's servers and the agent in the bridge's url";
+const MAY_STILL_RUN: &str = "no bridge can confirm that Consul has stopped, so it could grant the \
+    same locks: start a bridge with forward_keys that reaches Consul's host, or make sure that all \
+    of Consul's servers have stopped and add --assume-stopped";
 const NO_STORE: &str = "this agent has no ensemble and no servers, so it cannot import keys";
 const HAS_OWN_KEYS: &str = "the bridge cannot forward keys to Consul, because the agents have keys or \
     sessions of their own: delete them and restart the bridge, or set \

@@ -8,6 +8,7 @@
 //! ROOT/delays/KEY            the key's lock delay, counted from this znode's last write
 //! ROOT/marks/NUMBER          written whenever a key that hashes to this number is deleted
 //! ROOT/marks/folders         written before a directory of keys is created
+//! ROOT/marks/bridged         exists once a bridge has left the keys with a running Consul
 //! ROOT/clock                 written to learn the ensemble's time
 //! ROOT/janitor               the election of the agent that cleans up after other agents
 //! ROOT/reapers               the semaphore of the agents that end the sessions of other agents
@@ -132,6 +133,12 @@ impl ZnodeLayout {
     #[must_use]
     pub fn directory_marker(&self) -> String {
         format!("{}/marks/folders", self.root)
+    }
+
+    /// The znode that exists once a bridge has left the keys with a running Consul.
+    #[must_use]
+    pub fn bridge_marker(&self) -> String {
+        format!("{}/marks/bridged", self.root)
     }
 
     /// Interprets the name of a znode in a directory. `None` if it is neither a key nor a

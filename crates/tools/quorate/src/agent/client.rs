@@ -1,6 +1,7 @@
 //! The commands that query or control a running agent through its HTTP API.
 
 use super::migration::{self, ConsulFlags};
+use agent::ConsulStopCheck;
 use agent::{InstanceExplanation, percent_encode};
 use clap::{Args, Subcommand, ValueEnum};
 use serde::Deserialize;
@@ -83,6 +84,9 @@ pub(super) enum Command {
         /// Import nothing, because Consul's data is lost or not needed. Stop Consul first
         #[arg(long, conflicts_with = "file")]
         empty: bool,
+        /// Do not ask the bridges whether Consul has stopped. If it runs, locks get two holders
+        #[arg(long)]
+        assume_stopped: bool,
         #[command(flatten)]
         agent: AgentApiFlags,
     },
@@ -173,8 +177,10 @@ pub(super) fn run(command: &Command, out: &mut impl Write) -> Result<(), BoxErro
         }
         Command::ImportAcls { consul, agent } => migration::import_acls(consul, agent, out),
         Command::ExportConsul { file, consul } => migration::export_consul(file, consul, out),
-        Command::ImportConsul { file, agent, .. } => {
-            migration::import_consul(file.as_deref(), agent, out)
+        Command::ImportConsul { file, assume_stopped, agent, .. } => {
+            let stop_check =
+                if *assume_stopped { ConsulStopCheck::Assume } else { ConsulStopCheck::AskBridges };
+            migration::import_consul(file.as_deref(), stop_check, agent, out)
         }
         Command::Leave(agent) => agent.put("/v1/agent/leave"),
         Command::Reload(agent) => agent.put("/v1/agent/reload"),

@@ -1,7 +1,7 @@
 //! The commands that move ACLs, keys and sessions from Consul.
 
 use super::client::{AgentApiFlags, BoxError, escape_controls, read_index, send_request};
-use agent::{AclImportReport, ConsulExport, ConsulImportReport};
+use agent::{AclImportReport, ConsulExport, ConsulImportReport, ConsulStopCheck};
 use clap::Args;
 use serde_json::{Value, json};
 use std::fs::{self, File};
@@ -95,6 +95,7 @@ fn write_export(export: &ConsulExport, directory: &Path, path: &Path) -> std::io
 
 pub(super) fn import_consul(
     path: Option<&Path>,
+    stop_check: ConsulStopCheck,
     to: &AgentApiFlags,
     out: &mut impl Write,
 ) -> Result<(), BoxError> {
@@ -102,7 +103,8 @@ pub(super) fn import_consul(
     let (keys, sessions) = (export.keys.len(), export.sessions.len());
     let agent = to.credentials.build_client(&to.http, None)?;
     let send = |method, path: &str, body: &str| send_request(&agent, &to.http, method, path, body);
-    let ConsulImportReport { acls, external_problems } = agent::import_consul(export, &send)?;
+    let ConsulImportReport { acls, external_problems } =
+        agent::import_consul(export, stop_check, &send)?;
     if to.json {
         let acls = acls.as_ref().map(acl_report_json);
         writeln!(out, "{}", json!({ "keys": keys, "sessions": sessions, "acls": acls }))?;

@@ -24,13 +24,17 @@ fn bridge_to(consul: &Agent, more: &str) -> String {
 
 /// Imports a free key, and one that [`SESSION`] holds.
 fn import(agent: &Agent) -> (bool, String) {
+    import_with(agent, &[])
+}
+
+fn import_with(agent: &Agent, flags: &[&str]) -> (bool, String) {
     let keys = format!(
         r#"[{{"Key":"a","Flags":7,"Value":"b25l"}},{{"Key":"lock","Flags":0,"Session":"{SESSION}"}}]"#
     );
     let session = format!(r#"{{"ID":"{SESSION}","Node":"gone","NodeChecks":["serfHealth"]}}"#);
     agent.write("export.json", &format!(r#"{{"Keys":{keys},"Sessions":[{session}],"Acls":null}}"#));
     let address = format!("127.0.0.1:{}", agent.http);
-    agent.run(&["agent", "import-consul", "export.json", "--http", &address])
+    agent.run(&[&["agent", "import-consul", "export.json", "--http", &address], flags].concat())
 }
 
 #[test]
@@ -59,6 +63,44 @@ fn moved_hosts_use_consuls_locks_until_the_import() {
     moved.put("kv/a", "two");
     assert!(import(&moved).1.contains("already been imported"));
     assert!(moved.get("kv/a?raw").ends_with("two"));
+}
+
+#[test]
+fn a_bridge_that_is_down_does_not_show_that_consul_has_stopped() {
+    let (consul, ensemble) = (start_consul(), Server::start().unwrap());
+    let store = format!("quorate {{ ensemble = \"{}\" }}\n", ensemble.address());
+    let forwarding = bridge_to(&consul, "forward_keys = true");
+    let mut bridge = Agent::started("bridge", &format!("{store}{forwarding}"));
+    consul.put("kv/theirs", "");
+    bridge.shows("kv/theirs", "HTTP/1.1 200", true);
+    let moved = Agent::started("moved", &(store + &bridge.join()));
+    moved.shows("kv/theirs", "HTTP/1.1 200", true);
+    let assert_refused = || {
+        let (is_done, text) = import(&moved);
+        assert!(!is_done && text.contains("no bridge can confirm"), "{text}");
+    };
+    bridge.stop(Signal::KILL);
+    assert_refused();
+    moved.shows("health/state/critical", "serfHealth", true);
+    moved.put("agent/force-leave/bridge?prune", "");
+    moved.shows("agent/members", "bridge", false);
+    assert_refused();
+    let (is_done, text) = import_with(&moved, &["--assume-stopped"]);
+    assert!(is_done, "{text}");
+    let session = format!("/consul/sessions/{SESSION}");
+    let (_, record) = moved.run(&["shell", "-server", ensemble.address(), "get", &session]);
+    assert!(record.contains(r#""has_no_agent":true"#), "{record}");
+}
+
+#[test]
+fn a_consul_without_a_leader_has_not_stopped() {
+    let mut consul = new_server("consul", 3, "");
+    consul.start();
+    let mut server = new_server("s", 1, &bridge_to(&consul, ""));
+    server.start();
+    server.logs("keys and locks stay with Consul");
+    let (is_done, text) = import(&server);
+    assert!(!is_done && text.contains("Consul still answers"), "{text}");
 }
 
 #[test]
