@@ -3,10 +3,12 @@
 //! Consul keeps them across a restart, in the files `services/HASH` and `checks/HASH`. So programs
 //! such as Patroni register only once, and would be missing from discovery after the move.
 
+use crate::start::StartError;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value};
 use std::fs;
+use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::time::SystemTime;
 
@@ -58,7 +60,7 @@ pub(crate) fn read_registrations(
     data_dir: &Path,
     check_files: Vec<(CheckFile, SystemTime)>,
     since: Option<SystemTime>,
-) -> Vec<SavedRegistration> {
+) -> Result<Vec<SavedRegistration>, StartError> {
     let mut checks = Vec::new();
     for (file, _) in check_files {
         if file.chk_type.is_some() {
@@ -66,7 +68,7 @@ pub(crate) fn read_registrations(
         }
     }
     let mut registrations = Vec::new();
-    for (file, _) in read_newer_files::<ServiceFile>(&data_dir.join("services"), since) {
+    for (file, _) in read_newer_files::<ServiceFile>(&data_dir.join("services"), since)? {
         let id = file.service.get("ID").and_then(Value::as_str).unwrap_or_default().to_owned();
         let own_checks = checks.extract_if(.., |it| it.check.service == id);
         let own_checks = own_checks.map(|it| check_fields(&it).into()).collect();
@@ -87,7 +89,7 @@ pub(crate) fn read_registrations(
             body: Value::Object(fields).to_string(),
         });
     }
-    registrations
+    Ok(registrations)
 }
 
 fn service_body(mut saved: Fields, checks: Vec<Value>) -> String {
@@ -116,25 +118,40 @@ fn is_unset(value: &Value) -> bool {
 pub(crate) fn read_newer_files<T: DeserializeOwned>(
     directory: &Path,
     since: Option<SystemTime>,
-) -> Vec<(T, SystemTime)> {
+) -> Result<Vec<(T, SystemTime)>, StartError> {
+    let unreadable = |error| StartError::Takeover(directory.to_owned(), error);
+    let entries = match fs::read_dir(directory) {
+        Ok(entries) => entries,
+        // In a directory that was never Consul's, `checks` is a file of this agent.
+        Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => {
+            return Ok(Vec::new());
+        }
+        Err(error) => return Err(unreadable(error)),
+    };
     let mut files = Vec::new();
-    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
-        let Ok(metadata) = entry.metadata() else { continue };
-        let Ok(written) = metadata.modified() else { continue };
-        if !metadata.is_file() || Some(written) <= since {
+    for entry in entries {
+        let path = entry.map_err(unreadable)?.path();
+        // Consul has not finished writing such a file.
+        if path.extension().is_some_and(|extension| extension == "tmp") {
             continue;
         }
-        let path = entry.path();
-        match read_json(&path) {
-            Ok(file) => files.push((file, written)),
-            Err(error) => tracing::warn!(path = %path.display(), %error, "ignoring Consul's file"),
-        }
+        let file = read_if_newer(&path, since);
+        files.extend(file.map_err(|error| StartError::Takeover(path, error))?);
     }
-    files
+    Ok(files)
 }
 
-pub(crate) fn read_json<T: DeserializeOwned>(path: &Path) -> std::io::Result<T> {
-    Ok(serde_json::from_slice(&fs::read(path)?)?)
+/// The contents of a JSON file and the time of its last write, if that is after `since`.
+pub(crate) fn read_if_newer<T: DeserializeOwned>(
+    path: &Path,
+    since: Option<SystemTime>,
+) -> io::Result<Option<(T, SystemTime)>> {
+    let metadata = fs::metadata(path)?;
+    let written = metadata.modified()?;
+    if metadata.is_dir() || Some(written) <= since {
+        return Ok(None);
+    }
+    Ok(Some((serde_json::from_slice(&fs::read(path)?)?, written)))
 }
 
 /// The fields of a service in Consul that a registration has too.

@@ -1,11 +1,11 @@
 //! Reads the tokens that Consul has saved on this host after `consul acl set-agent-token`. Without
 //! them, DNS queries and requests without a token would lose their permissions when the host moves.
 
-use crate::consul_registrations::read_json;
+use crate::consul_registrations::read_if_newer;
+use crate::start::StartError;
 use consul::acl::AgentTokenKind;
 use serde::Deserialize;
-use std::fs;
-use std::io::{self, ErrorKind};
+use std::io::ErrorKind;
 use std::path::Path;
 use std::time::SystemTime;
 
@@ -24,17 +24,14 @@ struct ConsulTokenFile {
 pub(crate) fn read_agent_tokens(
     data_dir: &Path,
     since: Option<SystemTime>,
-) -> io::Result<Vec<(AgentTokenKind, String)>> {
+) -> Result<Vec<(AgentTokenKind, String)>, StartError> {
     let path = data_dir.join(TOKEN_FILE);
-    let written = match fs::metadata(&path) {
-        Ok(metadata) => metadata.modified()?,
+    let file: ConsulTokenFile = match read_if_newer(&path, since) {
+        Ok(Some((file, _))) => file,
+        Ok(None) => return Ok(Vec::new()),
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(error) => return Err(error),
+        Err(error) => return Err(StartError::Takeover(path, error)),
     };
-    if Some(written) <= since {
-        return Ok(Vec::new());
-    }
-    let file: ConsulTokenFile = read_json(&path)?;
     let mut tokens = vec![
         (AgentTokenKind::Default, file.default),
         (AgentTokenKind::Dns, file.dns),
@@ -44,4 +41,4 @@ pub(crate) fn read_agent_tokens(
     Ok(tokens)
 }
 
-pub(crate) const TOKEN_FILE: &str = "acl-tokens.json";
+const TOKEN_FILE: &str = "acl-tokens.json";

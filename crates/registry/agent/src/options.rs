@@ -10,7 +10,7 @@ use quorate_client::{Builder, Client, Properties};
 use registry::model::AgentApi;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -198,6 +198,11 @@ impl AgentOptions {
         let bridge = &self.config.quorate.consul_bridge;
         bridge.url.as_ref()?;
         bridge.forward_keys.or(self.is_server().then_some(true))
+    }
+
+    /// The directory in which Consul may have left its files.
+    pub(crate) fn consul_data_dir(&self) -> Option<&Path> {
+        self.config.data_dir.as_deref().or(self.data.as_deref())
     }
 
     /// The port that an agent with this advertised address offers for the service `consul`: the

@@ -9,6 +9,7 @@ use fnv::FnvHasher;
 use std::hash::Hasher;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::path::PathBuf;
 use uuid::Uuid;
 
 /// Why an agent failed to start.
@@ -47,6 +48,18 @@ pub enum StartError {
     /// The data directory cannot be used.
     #[error("cannot store data in {0}: {1}")]
     Data(String, io::Error),
+    /// A file or directory of Consul exists, but cannot be read.
+    #[error(
+        "cannot take over what Consul has saved in {0}: {1}. Run the agent as a user that may read \
+         it, such as Consul's. To start without it, move it out of the data directory"
+    )]
+    Takeover(PathBuf, io::Error),
+    /// A file with this agent's registrations, checks or tokens exists, but cannot be read.
+    #[error(
+        "cannot load {0}: {1}. To start without the registrations or tokens in it, move it out of \
+         the data directory"
+    )]
+    SavedState(PathBuf, io::Error),
     /// The ensemble's connect string is invalid.
     #[error("the ensemble {0:?}: {1}")]
     Ensemble(String, quorate_client::ConnectStringError),
@@ -79,7 +92,7 @@ pub(crate) fn build_core(
         let failed = |error| StartError::Data(directory.display().to_string(), error);
         let opened = DataDir::open(directory).map_err(failed)?;
         generation = opened.next_generation(wall).map_err(failed)?;
-        saved = opened.load_saved(&options.name);
+        saved = opened.load_saved(&options.name)?;
         dir = Some(opened);
     }
     let mut registry = registry::Config::new(&options.name, generation);

@@ -3,6 +3,7 @@
 //! The agent also works without these files. With them it can serve queries immediately after a
 //! restart, and other agents accept the restart even if its clock has moved backward.
 
+use crate::start::StartError;
 use agent_core::{SavedAgentState, SavedStateVersions};
 use base::WallTime;
 use consul::acl::StoredAcls;
@@ -37,23 +38,22 @@ impl DataDir {
         Ok(next)
     }
 
-    /// Loads as much of the previous run's saved state as is readable. `name` is this agent's name.
-    pub(crate) fn load_saved(&self, name: &str) -> SavedAgentState {
+    /// Loads the previous run's saved state. `name` is this agent's name. The catalog may be
+    /// unreadable, because other agents have it too. The agent's own files may not.
+    pub(crate) fn load_saved(&self, name: &str) -> Result<SavedAgentState, StartError> {
         let mut all = self.read_optional_file(REGISTRY_FILE, RegistrySnapshot::decode);
-        let own = self.read_optional_file(OWN_RECORDS_FILE, RegistrySnapshot::decode);
+        let own = self.read_own_file(OWN_RECORDS_FILE, RegistrySnapshot::decode)?;
         if let (Some(all), Some(own)) = (&mut all, &own) {
             all.merge_newer_records(name, own);
         }
-        SavedAgentState {
+        let checks = self.read_own_file(CHECKS_FILE, |bytes| minicbor::decode(bytes))?;
+        let local = self.read_own_file(LOCAL_STATE_FILE, |bytes| minicbor::decode(bytes))?;
+        Ok(SavedAgentState {
             has_catalog: all.is_some(),
             state: all.or(own),
-            checks: self
-                .read_optional_file(CHECKS_FILE, |bytes| minicbor::decode(bytes))
-                .unwrap_or_default(),
-            local: self
-                .read_optional_file(LOCAL_STATE_FILE, |bytes| minicbor::decode(bytes))
-                .unwrap_or_default(),
-        }
+            checks: checks.unwrap_or_default(),
+            local: local.unwrap_or_default(),
+        })
     }
 
     /// When this agent last saved its own records.
@@ -124,18 +124,32 @@ impl DataDir {
         decode: impl FnOnce(&[u8]) -> Result<T, E>,
     ) -> Option<T> {
         let path = self.0.join(name);
-        let unused = |error: &dyn Display| {
+        read_file(&path, decode).unwrap_or_else(|error| {
             tracing::warn!(path = %path.display(), %error, "ignoring this file");
-        };
-        match fs::read(&path) {
-            Ok(bytes) => decode(&bytes).inspect_err(|error| unused(error)).ok(),
-            Err(error) => {
-                if error.kind() != io::ErrorKind::NotFound {
-                    unused(&error);
-                }
-                None
-            }
-        }
+            None
+        })
+    }
+
+    /// Reads a file of which no other agent has a copy. `None` if it is missing.
+    fn read_own_file<T, E: Display>(
+        &self,
+        name: &str,
+        decode: impl FnOnce(&[u8]) -> Result<T, E>,
+    ) -> Result<Option<T>, StartError> {
+        let path = self.0.join(name);
+        read_file(&path, decode).map_err(|error| StartError::SavedState(path, error))
+    }
+}
+
+/// `None` if the file is missing.
+fn read_file<T, E: Display>(
+    path: &Path,
+    decode: impl FnOnce(&[u8]) -> Result<T, E>,
+) -> io::Result<Option<T>> {
+    match fs::read(path) {
+        Ok(bytes) => decode(&bytes).map(Some).map_err(|error| io::Error::other(error.to_string())),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        Err(error) => Err(error),
     }
 }
 
@@ -186,12 +200,14 @@ mod tests {
     }
 
     #[test]
-    fn a_corrupt_state_file_is_ignored() {
-        let directory = tempfile::tempdir().expect("there is room");
-        let dir = DataDir::open(directory.path()).expect("it can be made");
-        assert!(dir.load_saved("a").state.is_none());
-        std::fs::write(directory.path().join(super::REGISTRY_FILE), b"QREG nonsense")
-            .expect("there is room");
-        assert!(dir.load_saved("a").state.is_none());
+    fn only_a_corrupt_catalog_is_ignored() {
+        use super::{CHECKS_FILE, LOCAL_STATE_FILE, OWN_RECORDS_FILE, REGISTRY_FILE};
+        for name in [REGISTRY_FILE, OWN_RECORDS_FILE, CHECKS_FILE, LOCAL_STATE_FILE] {
+            let directory = tempfile::tempdir().expect("there is room");
+            let dir = DataDir::open(directory.path()).expect("it can be made");
+            assert!(dir.load_saved("a").expect("no file is there").state.is_none());
+            std::fs::write(directory.path().join(name), b"QREG nonsense").expect("there is room");
+            assert_eq!(dir.load_saved("a").is_ok(), name == REGISTRY_FILE, "{name}");
+        }
     }
 }

@@ -50,8 +50,7 @@ impl KeysHome {
 
 /// Whether the agent has a bridge that forwards keys, or replaces a Consul server in its directory.
 pub(super) fn expects_consul_keys(options: &AgentOptions) -> bool {
-    let has_consul_data =
-        options.config.data_dir.as_ref().is_some_and(|it| it.join("raft").is_dir());
+    let has_consul_data = options.consul_data_dir().is_some_and(|it| it.join("raft").is_dir());
     options.forwards_keys_to_consul().unwrap_or(options.is_server() && has_consul_data)
 }
 

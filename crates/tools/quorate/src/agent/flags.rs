@@ -203,7 +203,8 @@ impl AgentFlags {
             return Keyring::parse(&text, Some(path.clone())).map_err(error_with_path(path));
         }
         let consuls = config.data_dir.as_ref().map(|it| it.join("serf/local.keyring"));
-        let consuls = consuls.filter(|path| path.exists());
+        // A keyring that the agent may not see must not leave the gossip unencrypted.
+        let consuls = consuls.filter(|path| path.try_exists().unwrap_or(true));
         if let Some(Secret(key)) = &config.encrypt {
             warnings.extend(consuls.and_then(|path| rotated_key_warning(key, &path)));
             return Keyring::parse(key, rotated).map_err(|error| format!("encrypt: {error}"));

@@ -82,10 +82,15 @@ impl Agent {
     }
 
     fn spawn(&mut self, command: &mut std::process::Command) {
+        self.launch(command);
+        self.logs(" ready ");
+    }
+
+    /// Starts the process, and does not wait until it is ready.
+    fn launch(&mut self, command: &mut std::process::Command) {
         command.env("TMPDIR", self.dir.path());
         command.current_dir(self.dir.path()).stderr(File::create(self.path("log")).unwrap());
         self.child = Some(command.spawn().unwrap());
-        self.logs(" ready ");
     }
 
     #[track_caller]

@@ -212,3 +212,33 @@ fn what_programs_have_registered_with_consul_is_taken_over_once() {
     agent.start();
     assert!(!agent.get("agent/services?token=root").contains("web"));
 }
+
+/// A link to itself cannot be read even by root.
+#[test]
+fn an_agent_that_cannot_read_consuls_files_fails_and_takes_them_over_later() {
+    let settings = r#"encrypt = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s="
+        acl { enable_token_persistence = true }"#;
+    for name in ["services", "services/web", "checks", "checks/disk", "acl-tokens.json"] {
+        let mut agent = Agent::new("a", settings);
+        for directory in ["data/services", "data/checks"] {
+            std::fs::create_dir_all(agent.path(directory)).unwrap();
+        }
+        agent.write("data/services/web", r#"{"Service":{"ID":"web","Service":"web"}}"#);
+        agent.write("data/services/web-1.tmp", "{");
+        let disk = r#"{"Check":{"CheckID":"disk","Name":"d"},"ChkType":{"TTL":600000000000}}"#;
+        agent.write("data/checks/disk", disk);
+        agent.write("data/acl-tokens.json", "{}");
+        let (path, aside) = (agent.path("data").join(name), agent.path("aside"));
+        std::fs::rename(&path, &aside).unwrap();
+        std::os::unix::fs::symlink(&path, &path).unwrap();
+        agent.launch(&mut crate::command(&["agent", "-config-dir", "conf"]));
+        agent.logs(&format!("cannot take over what Consul has saved in data/{name}:"));
+        assert_eq!(agent.end(), Some(1));
+
+        std::fs::remove_file(&path).unwrap();
+        std::fs::rename(&aside, &path).unwrap();
+        agent.start();
+        assert!(agent.get("agent/services").contains("web"), "{name}");
+        assert!(agent.get("agent/checks").contains("disk"), "{name}");
+    }
+}
