@@ -34,7 +34,7 @@ impl AgentCore {
         for name in dead {
             let failure = registry::Input::Member { name, presence: MembershipState::Failed };
             self.with_registry(now, out, |registry, commands| {
-                registry.handle(now, failure, commands)
+                registry.handle(now, failure, commands);
             });
         }
     }

@@ -60,7 +60,7 @@ pub struct AvailabilityPolicy {
     /// Maximum time that the guard keeps offering lost instances. It limits the damage if they
     /// really have failed.
     pub guard_max: Duration,
-    /// Grace period for a vanished instance, with `has_guard`. It has vanished if its record disappeared
+    /// With `has_guard`, the grace period for a vanished instance: one whose record disappeared
     /// from its agent without being deregistered. If an agent restarts without its saved state, the
     /// period gives it time to register the instance again. After one period the instance counts as
     /// lost, and after a second period it is removed.

@@ -53,12 +53,11 @@ pub(super) struct IndexedCheck {
 }
 
 impl IndexedHost {
-    /// Whether the host can be dropped: nothing is registered on it, and its agent is not alive.
+    /// Whether the host can be dropped: nothing is registered on it, and it has no agent. A failed
+    /// host stays, because its records may still arrive, and must not count as healthy then.
     pub(super) fn is_empty(&self) -> bool {
-        !matches!(
-            self.presence,
-            Some((MembershipState::Alive | MembershipState::Suspect { .. }, _))
-        ) && self.record.is_none()
+        matches!(self.presence, None | Some((MembershipState::Left, _)))
+            && self.record.is_none()
             && self.instances.is_empty()
             && self.checks.is_empty()
     }

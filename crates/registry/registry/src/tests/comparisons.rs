@@ -152,7 +152,7 @@ pub(super) fn same_answers(network: &mut Network) {
 
 #[test]
 fn agent_that_missed_a_collected_tombstone_drops_the_record() {
-    let mut network = Network::new(3, 5);
+    let mut network = Network::configured(3, 5, |config| config.health.has_guard = true);
     let records = ["a", "b", "c"].map(|id| instance("agent-0", id, "web"));
     network.register(0, &records);
     network.converge(REPAIR);

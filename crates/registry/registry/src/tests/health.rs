@@ -408,6 +408,16 @@ fn dead_hosts_are_not_offered_however_many_they_are() {
 }
 
 #[test]
+fn records_that_arrive_after_their_host_has_failed_are_not_offered() {
+    let mut network = web(3);
+    network.agents[2] = None;
+    network.start(0);
+    network.tell(0, 2, MembershipState::Failed);
+    network.converge(MINUTE);
+    assert_eq!(standings(&mut network, 0), [Availability::Healthy, Availability::Failing]);
+}
+
+#[test]
 fn an_unconfirmed_failure_does_not_revive_a_dead_host() {
     let mut network = web(4);
     network.deregister(0, &RecordKey::Service("agent-0".into(), "web-0".into()));
