@@ -199,8 +199,8 @@ mod tests {
         assert_eq!(export("/v1/kv/", &Err(reset.clone())), (Some(reset), false));
     }
 
-    /// Exports from a server that creates a session while it leaves. It then responds to requests up
-    /// to the one for `last_path`, and holds all later ones until it exits. Returns the error.
+    /// Exports from a server that creates a session while it leaves. It then responds to requests
+    /// up to the one for `last_path`, and to no later one. Returns the error.
     fn export_with_late_session(last_path: &str) -> Option<String> {
         let (has_changed, exit) = (AtomicBool::new(false), OnceLock::new());
         let exited = || "connection closed".to_owned();

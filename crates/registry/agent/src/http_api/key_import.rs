@@ -67,7 +67,8 @@ impl HttpApi {
 }
 
 const STILL_RUNS: &str = "Consul still answers the bridge, so it could grant the same locks: run \
-    `quorate agent export-consul`, and stop all of Consul's servers and the agent in the bridge's url";
+    `quorate agent export-consul`, and stop all of Consul's servers and the agent in the \
+    bridge's url";
 const MAY_STILL_RUN: &str = "no bridge can confirm that Consul has stopped, so it could grant the \
     same locks: start a bridge with forward_keys that reaches Consul's host, or make sure that all \
     of Consul's servers have stopped and add --assume-stopped";

@@ -208,7 +208,7 @@ pub(super) const KEYS: &[KeySpec] = &[
     key!("quorate.acl_files", Paths(config.quorate.acl_files),
         "files and directories with tokens and policies").reloadable(),
     key!("quorate.guard.enabled", Bool(config.quorate.guard.enabled),
-        "[keeps offering](agent.md#the-guard) instances on dead hosts; off by default").reloadable(),
+        "[keeps offering](agent.md#the-guard) instances on dead hosts").reloadable(),
     key!("quorate.guard.percent", Count(config.quorate.guard.percent, 0, 100),
         "share of a service's instances that must be lost").reloadable(),
     key!("quorate.guard.min_instances", Count(config.quorate.guard.min_instances, 0, MAX),
