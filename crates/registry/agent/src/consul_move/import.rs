@@ -46,10 +46,8 @@ pub fn import_consul(
     let (free, locked) = export.keys.into_iter().partition(|key| key.session.is_none());
     send_keys(batches, free)?;
     for sessions in export.sessions.chunks(BATCH_MAX) {
-        send_batch(
-            batches,
-            &ImportBatch { sessions: sessions.to_vec(), ..ImportBatch::default() },
-        )?;
+        let batch = ImportBatch { sessions: sessions.to_vec(), ..ImportBatch::default() };
+        send_batch(batches, &batch)?;
     }
     send_keys(batches, locked)?;
     send_batch(batches, &ImportBatch { is_last: true, ..ImportBatch::default() })?;

@@ -28,9 +28,9 @@ impl GossipHost {
             tokens = read_agent_tokens(consuls, since)?;
         }
         // Maintenance modes come first, so that their instances are never offered.
-        self.with_registry(|it, now, out| it.register(now, &maintenance, out)).map_err(
-            |error| StartError::Takeover(consuls.join("checks"), io::Error::other(error)),
-        )?;
+        if let Err(error) = self.with_registry(|it, now, out| it.register(now, &maintenance, out)) {
+            return Err(StartError::Takeover(consuls.join("checks"), io::Error::other(error)));
+        }
         for registration in &registrations {
             self.repeat_registration(registration);
         }
