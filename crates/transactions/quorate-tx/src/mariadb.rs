@@ -407,7 +407,7 @@ fn finish_statement(branch: &BranchName, outcome: Outcome) -> String {
 /// lock. MySQL has no conditionals, but a scalar subquery fails if it returns a second row.
 fn fail_if_read_only_or_locked_sql(branch: &BranchName) -> String {
     format!(
-        "SELECT (SELECT 1 UNION ALL SELECT 2 FROM DUAL WHERE \
+        "SELECT (SELECT 1 UNION ALL SELECT 2 FROM DUAL WHERE @@innodb_read_only OR \
          CONCAT(@@read_only) NOT IN ('0', 'OFF') OR IS_USED_LOCK('{branch}') IS NOT NULL)"
     )
 }

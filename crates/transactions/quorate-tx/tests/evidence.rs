@@ -1,8 +1,11 @@
 //! Tests which database responses allow a sweep to delete the record of a commit.
 
 use crate::fixture::{Fixture, TIME, children, soon, transfer};
+use databases::{DatabaseKind, DatabaseServer};
 use quorate_client::{Client, ZnodeMode};
-use quorate_tx::{Coordinator, Outcome, Postgres, Resource, TransactionOwner, parse_id};
+use quorate_tx::{
+    BranchName, Coordinator, MariaDb, Outcome, Postgres, Resource, TransactionOwner, parse_id,
+};
 use test_env::free_port;
 
 /// Creates the state of a process that crashed after its decision: a record, and a prepared branch
@@ -79,6 +82,37 @@ async fn a_read_only_mariadb_is_no_evidence() {
     soon("its connections close", async || fixture.mariadb.run_sql(open).unwrap() == "0").await;
     fixture.mariadb.run_sql("SET GLOBAL read_only = 0").unwrap();
     assert_eq!((sweep_twice(&coordinator).await, fixture.balances(1)), (1, (0, 0)));
+}
+
+/// Like Aurora's replicas, this one has `read_only = OFF`, and lists no prepared branch.
+async fn an_innodb_read_only_replica_counts_as_down(kind: DatabaseKind) {
+    let (mut fixture, primary) = Fixture::started().await;
+    let id = decided(&fixture, &primary).await;
+    let replica = DatabaseServer::start(kind, &["--innodb-read-only"]).unwrap();
+    fixture.shop = MariaDb::new("shop", &replica.connection_string("mysql")).unwrap();
+    let name = format!("quorate/{}/{id}/1", primary.domain().await.unwrap());
+    let name = BranchName::parse(&name).unwrap();
+    for outcome in [Outcome::Commit, Outcome::Abort] {
+        let failure = fixture.shop.finish(None, &name, outcome).await.unwrap_err();
+        assert!(failure.to_string().contains("read-only"), "{failure}");
+    }
+    let coordinator = fixture.setup().start().await.unwrap();
+    assert_eq!((sweep_twice(&coordinator).await, fixture.balances(1)), (0, (0, 100)));
+    let failures = coordinator.survey().await.unwrap().failures;
+    assert!(failures.iter().any(|text| text.contains("read-only")), "{failures:?}");
+    assert_eq!((sweep_twice(&primary).await, fixture.balances(1)), (1, (0, 0)));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
+async fn a_replica_of_mariadb_counts_as_down() {
+    an_innodb_read_only_replica_counts_as_down(DatabaseKind::MariaDb).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases, MySQL; slow"]
+async fn a_replica_of_mysql_counts_as_down() {
+    an_innodb_read_only_replica_counts_as_down(DatabaseKind::MySql).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -16,7 +16,9 @@ pub(super) const SESSION_QUERY: &str = "SELECT DATABASE(), CURRENT_ROLE(), @@aut
     @@sql_select_limit, @@sql_log_bin, @@innodb_lock_wait_timeout, \
     /*M! @@tx_isolation, @@tx_read_only */ \
     /*!80000 @@transaction_isolation, @@transaction_read_only */";
-pub(super) const LIST_BRANCHES_QUERY: &str = "SELECT 'read_only', @@read_only; XA RECOVER";
+/// Aurora's replicas set only `innodb_read_only`.
+pub(super) const LIST_BRANCHES_QUERY: &str =
+    "SELECT 'read_only', IF(@@innodb_read_only, 'ON', @@read_only); XA RECOVER";
 pub(super) const DURABILITY_QUERY: &str = "SELECT @@innodb_flush_log_at_trx_commit";
 /// MySQL recovers prepared transactions with the help of its binary log.
 pub(super) const UNSYNCED_BINLOG_QUERY: &str =
