@@ -39,6 +39,9 @@ pub struct BranchStatements {
     /// To run after `begin` and any `SET TRANSACTION`. They are optional, and make the database
     /// refuse a `COMMIT` in the work.
     pub guard: Vec<String>,
+    /// To run after the work, even if that has failed. Unless all succeed, the work may have
+    /// written to a non-transactional table, which no rollback undoes. The branch can still commit.
+    pub check_tables: Vec<String>,
     /// To run before `prepare` if `guard` was run. They fail if the work has ended the branch's
     /// transaction, and they undo a `SET ROLE`.
     pub release: Vec<String>,
@@ -48,7 +51,7 @@ pub struct BranchStatements {
     /// The branch must then be [withdrawn](crate::Transaction::withdraw).
     pub commit_read_only: Vec<String>,
     /// To run instead of `prepare` if the work has failed. If one of these fails too, close the
-    /// connection.
+    /// connection. In MariaDB and MySQL, the last one fails if the rollback has left writes.
     pub abandon: Vec<String>,
     /// Rolls back a branch that is not prepared. Safe to run in every state, and never required.
     pub roll_back: Vec<String>,
@@ -93,6 +96,17 @@ impl ClientRunDatabase<MariaDb> {
     #[must_use]
     pub fn statements(branch: &BranchName, time: Duration) -> BranchStatements {
         MariaDb::statements(branch, Some(time))
+    }
+
+    /// Like [`Self::statements`], for a branch that has begun. [`BranchStatements::check_tables`]
+    /// is empty if the database has only InnoDB tables.
+    #[must_use]
+    pub fn statements_for_own_tables(
+        &self,
+        branch: &BranchName,
+        time: Duration,
+    ) -> BranchStatements {
+        self.0.statements_for_own_tables(branch, time)
     }
 }
 

@@ -3,6 +3,8 @@
 mod drivers;
 
 use crate::error::error_chain;
+use crate::lasting_writes::SharedLastingWrites;
+use crate::mariadb::LASTING_WRITES;
 use crate::tasks::DetachOnDropFuture;
 use crate::{
     BranchName, BranchStatements, Error, MariaDb, Outcome, Postgres, Resource, ResourceFailure,
@@ -65,6 +67,9 @@ pub struct Enlisted<C: OwnConnection + 'static> {
     /// The transaction cannot commit until this is set, so `drop` may roll the branch back.
     is_prepared: Arc<AtomicBool>,
     statements: BranchStatements,
+    /// Whether the program has the connection, and so may end the branch's transaction.
+    is_working: bool,
+    lasting_writes: SharedLastingWrites,
 }
 
 mod sealed {
@@ -95,7 +100,7 @@ impl Dialect for MariaDb {
     const DISCONNECT: &str = "KILL CONNECTION_ID()";
 
     fn branch_statements(&self, branch: &BranchName, time: Duration) -> BranchStatements {
-        MariaDb::statements(branch, Some(time))
+        self.statements_for_own_tables(branch, time)
     }
 }
 
@@ -103,7 +108,7 @@ impl<C: OwnConnection> Enlisted<C> {
     pub(crate) async fn begin(
         database: &C::Database,
         connection: C,
-        (branch, is_prepared): (BranchName, Arc<AtomicBool>),
+        (branch, is_prepared, lasting_writes): (BranchName, Arc<AtomicBool>, SharedLastingWrites),
         time: Duration,
     ) -> Result<Enlisted<C>, Error> {
         let mut statements = database.branch_statements(&branch, time);
@@ -114,8 +119,17 @@ impl<C: OwnConnection> Enlisted<C> {
         }
         let begin = [&statements.begin[..], &statements.guard].concat();
         let (connection, database) = (Some(connection), database.clone());
-        let mut enlisted = Enlisted { connection, database, branch, is_prepared, statements };
+        let mut enlisted = Enlisted {
+            connection,
+            database,
+            branch,
+            is_prepared,
+            statements,
+            is_working: false,
+            lasting_writes,
+        };
         enlisted.run(&begin).await?;
+        enlisted.is_working = true;
         Ok(enlisted)
     }
 
@@ -126,7 +140,16 @@ impl<C: OwnConnection> Enlisted<C> {
     /// If a statement of the work has failed or ended the branch. The transaction cannot commit.
     #[expect(clippy::missing_panics_doc, reason = "only this method and `drop` take it")]
     pub async fn prepare_branch(mut self) -> Result<C, Error> {
-        self.run(&[&self.statements.release[..], &self.statements.prepare].concat()).await?;
+        let connection = self.connection.as_mut().expect(IS_THERE);
+        let found = check_tables(connection, &self.statements, self.database.name()).await;
+        self.lasting_writes.lock().await.0 = found;
+        self.is_working = false;
+        let prepared =
+            self.run(&[&self.statements.release[..], &self.statements.prepare].concat()).await;
+        if let Err(ended @ Error::BranchEnded { .. }) = &prepared {
+            self.lasting_writes.lock().await.0 = Some(ended.clone());
+        }
+        prepared?;
         self.is_prepared.store(true, Ordering::Release);
         Ok(self.connection.take().expect(IS_THERE))
     }
@@ -135,8 +158,7 @@ impl<C: OwnConnection> Enlisted<C> {
         let result = run_all(self.connection.as_mut().expect(IS_THERE), statements).await;
         result.map_err(|error| {
             let (database, text) = (self.database.name().to_owned(), error_chain(&error));
-            // The guard has disappeared with the branch's transaction.
-            match text.contains("quorate_guard") {
+            match text.contains(GUARD_NAME) {
                 true => Error::BranchEnded { database },
                 false => Error::Database { database, failure: ResourceFailure::Unclear(text) },
             }
@@ -152,15 +174,60 @@ async fn run_all<C: OwnConnection>(on: &mut C, statements: &[String]) -> Result<
     Ok(())
 }
 
+/// Returns the error to report if the transaction rolls back.
+async fn check_tables<C: OwnConnection>(
+    on: &mut C,
+    statements: &BranchStatements,
+    database: &str,
+) -> Option<Error> {
+    if statements.check_tables.is_empty() || run_all(on, &statements.check_tables).await.is_ok() {
+        return None;
+    }
+    Some(Error::PartlyCommitted { database: database.to_owned() })
+}
+
+/// Looks for work that the rollback of a branch will not undo.
+async fn check_failed_work<C: OwnConnection>(
+    on: &mut C,
+    statements: &BranchStatements,
+    database: &str,
+) -> Option<Error> {
+    if let Some(close_guard) = statements.release.first()
+        && let Err(error) = on.run_sql(close_guard).await
+        && error_chain(&error).contains(GUARD_NAME)
+    {
+        return Some(Error::BranchEnded { database: database.to_owned() });
+    }
+    check_tables(on, statements, database).await
+}
+
 impl<C: OwnConnection> Drop for Enlisted<C> {
     fn drop(&mut self) {
         let Some(mut connection) = self.connection.take() else { return };
-        let statements = std::mem::take(&mut self.statements.abandon);
+        let (statements, is_working) = (self.statements.clone(), self.is_working);
+        // The lock makes the end of the transaction wait for this rollback, so take it at once.
+        let shared = Arc::clone(&self.lasting_writes);
+        let locked = Arc::clone(&shared).try_lock_owned();
         let (database, branch) = (self.database.clone(), self.branch.clone());
         drop(DetachOnDropFuture::new(async move {
-            if run_all(&mut connection, &statements).await.is_err() {
-                connection.discard().await;
+            let mut lasting_writes = match locked {
+                Ok(locked) => locked,
+                Err(_) => shared.lock_owned().await,
+            };
+            if is_working {
+                lasting_writes.0 =
+                    check_failed_work(&mut connection, &statements, database.name()).await;
             }
+            let abandoned = run_all(&mut connection, &statements.abandon).await;
+            match abandoned.map_err(|error| error_chain(&error)) {
+                Ok(()) => {}
+                Err(text) if text.contains(LASTING_WRITES) => {
+                    let database = database.name().to_owned();
+                    lasting_writes.0 = Some(Error::PartlyCommitted { database });
+                }
+                Err(_) => connection.discard().await,
+            }
+            drop(lasting_writes);
             // A cancelled `prepare_branch` may have prepared the branch after the transaction's own
             // rollback. If this fails too, a sweep finds the branch.
             let _ =
@@ -189,5 +256,7 @@ impl<C: OwnConnection> fmt::Debug for Enlisted<C> {
     }
 }
 
+/// An error names the guard if that has disappeared with the branch's transaction.
+const GUARD_NAME: &str = "quorate_guard";
 const ROLLBACK_MAX: Duration = Duration::from_secs(10);
 const IS_THERE: &str = "it has the connection until it is consumed";

@@ -32,6 +32,14 @@ pub enum Error {
         /// The name of the database.
         database: String,
     },
+    /// The transaction was rolled back, but its writes to a non-transactional table, such as
+    /// MyISAM's, remain. A retry would repeat them. If the database has such tables and cannot be
+    /// asked, as after a lost connection, the error only means that there may be such writes.
+    #[error("{database}: rolled back, but writes to a non-transactional table may remain")]
+    PartlyCommitted {
+        /// The name of the database.
+        database: String,
+    },
     /// The transaction is in progress in a live process, which may not have prepared all branches.
     /// It can be rolled back manually, but not committed.
     #[error("transaction {id} is in progress in a live process: it can only be aborted")]

@@ -52,6 +52,7 @@ mod deprecated;
 mod driver;
 mod enlisted;
 mod error;
+mod lasting_writes;
 mod lease;
 mod mariadb;
 mod marks;

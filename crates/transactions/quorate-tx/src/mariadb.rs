@@ -16,29 +16,34 @@
 
 mod connection;
 mod dialect;
+mod handle;
 mod identity;
 mod statements;
+mod tables;
 
 pub(crate) use connection::check_responses;
+pub use handle::MariaDbBranch;
+pub(crate) use tables::LASTING_WRITES;
 
 use crate::database_tls;
-use crate::error::{ENDED_EARLY, SetupError, validate_resource_name};
-use crate::pool::{DatabaseError, Pool, PooledConnection, TextRows, first_value, two_column_rows};
+use crate::error::{SetupError, validate_resource_name};
+use crate::pool::{DatabaseError, Pool, TextRows, first_value, two_column_rows};
 use crate::resource::CachedServerValue;
 use crate::{
-    BranchListing, BranchName, DatabaseDiagnostics, FinishBranchResult, PreparedBranch, Resource,
-    ResourceFailure,
+    BranchListing, BranchName, DatabaseDiagnostics, Error, FinishBranchResult, PreparedBranch,
+    Resource, ResourceFailure,
 };
 use atomic_commit::Outcome;
 use dialect::{
     DETACHED_COUNT_QUERY, DUPLICATE_XID, DURABILITY_QUERY, IDLE_LIMIT, LIST_BRANCHES_QUERY,
-    LOCK_WAITERS_QUERY, PREPARE, ROLLED_BACK, UNKNOWN_CONNECTION, UNKNOWN_SAVEPOINT, UNKNOWN_XID,
+    LOCK_WAITERS_QUERY, PREPARE, ROLLED_BACK, UNKNOWN_CONNECTION, UNKNOWN_XID,
     UNSYNCED_BINLOG_QUERY, VARIABLES_QUERY, XID_FORMAT_ID,
 };
+use handle::BranchStage;
 use mysql_async::{Conn, Opts, OptsBuilder};
 use std::fmt;
-use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 /// A database of MariaDB 10.5 or later, or of MySQL 8.0.29 or later. Only InnoDB tables take part.
@@ -56,6 +61,7 @@ struct MariaDbDriver {
     name: String,
     options: Opts,
     identity: CachedServerValue,
+    has_non_transactional_tables: AtomicBool,
 }
 
 /// A connection.
@@ -67,21 +73,6 @@ struct MariaDbConnection {
     identity: String,
     /// The settings of the new session.
     settings: TextRows,
-}
-
-/// A connection with an open transaction. It dereferences to a [`Conn`] of `mysql_async`.
-#[derive(Debug)]
-pub struct MariaDbBranch {
-    connection: PooledConnection<MariaDbDriver>,
-    stage: BranchStage,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum BranchStage {
-    /// A read-only transaction, without `XA`.
-    ReadOnly,
-    Active,
-    Prepared,
 }
 
 impl MariaDb {
@@ -128,7 +119,12 @@ impl MariaDb {
         let prefers_socket = options.prefer_socket() && rest.contains("prefer_socket=");
         let options = OptsBuilder::from_opts(options).prefer_socket(prefers_socket);
         let options = options.setup(setup.collect()).ssl_opts(tls).into();
-        let driver = MariaDbDriver { name, options, identity: CachedServerValue::default() };
+        let driver = MariaDbDriver {
+            name,
+            options,
+            identity: CachedServerValue::default(),
+            has_non_transactional_tables: AtomicBool::new(false),
+        };
         Ok(MariaDb { pool: Pool::new(driver, connections_max), reads_only: false })
     }
 
@@ -254,7 +250,9 @@ impl Resource for MariaDb {
             true => begin.clone(),
             false => format!("SET SESSION {IDLE_LIMIT} = {limit}; {begin}"),
         };
-        Ok(MariaDbBranch { connection: self.pool.begin(sql).await?, stage })
+        let connection = self.pool.begin(sql).await?;
+        let may_have_lasting_writes = !self.reads_only && self.has_non_transactional_tables();
+        Ok(MariaDbBranch { connection, stage, may_have_lasting_writes })
     }
 
     async fn has_written(
@@ -266,14 +264,8 @@ impl Resource for MariaDb {
         if work.stage != BranchStage::ReadOnly {
             return Ok(true);
         }
-        // Without XA the program can end the transaction and then write, which removes the
-        // savepoint.
-        match work.connection.run("RELEASE SAVEPOINT quorate_guard").await {
-            Err(error) if error.code == UNKNOWN_SAVEPOINT => {
-                Err(ResourceFailure::Refused(ENDED_EARLY.to_owned()))
-            }
-            released => Ok(released.map(|_| false)?),
-        }
+        work.end_reading().await?;
+        Ok(false)
     }
 
     async fn prepare(
@@ -282,6 +274,7 @@ impl Resource for MariaDb {
         branch: &BranchName,
     ) -> Result<String, ResourceFailure> {
         let xid = format_xid(branch);
+        work.check_tables().await?;
         work.connection.run(&format!("XA END {xid}; {PREPARE} {xid}")).await?;
         work.stage = BranchStage::Prepared;
         Ok(String::new())
@@ -294,7 +287,7 @@ impl Resource for MariaDb {
     ) -> Result<(), ResourceFailure> {
         let xid = format_xid(branch);
         let sql = match work.stage {
-            BranchStage::ReadOnly => "COMMIT".to_owned(),
+            BranchStage::ReadOnly | BranchStage::HasRead => "COMMIT".to_owned(),
             BranchStage::Active | BranchStage::Prepared => {
                 format!("XA END {xid}; XA COMMIT {xid} ONE PHASE")
             }
@@ -316,15 +309,14 @@ impl Resource for MariaDb {
                 Outcome::Abort => self.finish_orphaned_branch(branch, outcome).await,
             };
         };
-        if work.stage == BranchStage::Active {
-            // This fails if the branch has already ended, but the rollback still works.
-            let _ = work.connection.run(&format!("XA END {}", format_xid(branch))).await;
+        if work.stage == BranchStage::ReadOnly {
+            let _ = work.end_reading().await; // the rollback is needed whatever this finds
         }
-        let sql = match work.stage {
-            BranchStage::ReadOnly => "ROLLBACK".to_owned(),
-            BranchStage::Active | BranchStage::Prepared => finish_statement(branch, outcome),
-        };
-        let result = to_finish_result(work.connection.run(&sql).await)?;
+        let result = to_finish_result(match work.stage {
+            BranchStage::ReadOnly | BranchStage::HasRead => work.connection.run("ROLLBACK").await,
+            BranchStage::Active => work.roll_back_active(branch).await,
+            BranchStage::Prepared => work.connection.run(&finish_statement(branch, outcome)).await,
+        })?;
         work.connection.is_clean = true;
         if result == FinishBranchResult::Nothing && work.stage == BranchStage::Prepared {
             // The database also reports an unknown XID while another connection is finishing the
@@ -334,11 +326,16 @@ impl Resource for MariaDb {
         Ok(result)
     }
 
+    fn lasting_writes(&self, work: &MariaDbBranch) -> Option<Error> {
+        work.lasting_writes(self.name())
+    }
+
     async fn prepared(&self) -> Result<Vec<PreparedBranch>, ResourceFailure> {
         Ok(self.listing().await?.branches)
     }
 
     async fn listing(&self) -> Result<BranchListing, ResourceFailure> {
+        self.pool.driver.note_tables(self.pool.query(tables::TABLES_QUERY).await)?;
         self.parse_branch_list(&self.pool.query(LIST_BRANCHES_QUERY).await?)
     }
 
@@ -436,19 +433,6 @@ fn format_xid(branch: &BranchName) -> String {
 
 fn timeout_seconds(time: Duration) -> u64 {
     time.as_secs().min(2_000_000) + 1
-}
-
-impl Deref for MariaDbBranch {
-    type Target = Conn;
-    fn deref(&self) -> &Conn {
-        &self.connection.conn
-    }
-}
-
-impl DerefMut for MariaDbBranch {
-    fn deref_mut(&mut self) -> &mut Conn {
-        &mut self.connection.conn
-    }
 }
 
 impl fmt::Debug for MariaDb {

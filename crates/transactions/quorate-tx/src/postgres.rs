@@ -15,8 +15,8 @@ use crate::error::{ENDED_EARLY, SetupError, error_chain, validate_resource_name}
 use crate::pool::{DatabaseError, Pool, first_value, two_column_rows};
 use crate::resource::CachedServerValue;
 use crate::{
-    BranchListing, BranchName, DatabaseDiagnostics, FinishBranchResult, PreparedBranch, Resource,
-    ResourceFailure,
+    BranchListing, BranchName, DatabaseDiagnostics, Error, FinishBranchResult, PreparedBranch,
+    Resource, ResourceFailure,
 };
 use atomic_commit::Outcome;
 use std::fmt;
@@ -160,7 +160,7 @@ impl Postgres {
             "{}; CLOSE ALL; SELECT txid_current_if_assigned(); {command}",
             branch::check_in_branch_sql(branch)
         );
-        let rows = work.connection.run(&sql).await?;
+        let rows = work.run_after_work(&sql).await?;
         first_value(&rows).clone_into(&mut work.transaction_id);
         self.pool.driver.did_last_write.store(!work.transaction_id.is_empty(), Ordering::Relaxed);
         Ok(())
@@ -254,7 +254,13 @@ impl Resource for Postgres {
         // A standby rejects both the commit and the rollback, but with a different error code than
         // for a missing branch. So the two cases cannot be confused.
         let done = match work {
-            Some(work) => work.connection.run_final_statements(&command).await,
+            Some(work) => {
+                if !work.is_ending && !work.connection.is_write_protected {
+                    // The rollback is needed whatever this finds.
+                    let _ = work.run_after_work(&branch::check_in_branch_sql(branch)).await;
+                }
+                work.connection.run_final_statements(&command).await
+            }
             None => self.pool.execute(&command).await,
         };
         match done {
@@ -264,6 +270,11 @@ impl Resource for Postgres {
             }
             Err(error) => Err(error.failure),
         }
+    }
+
+    fn lasting_writes(&self, work: &PostgresBranch) -> Option<Error> {
+        work.may_have_lasting_writes
+            .then(|| Error::BranchEnded { database: self.name().to_owned() })
     }
 
     async fn prepared(&self) -> Result<Vec<PreparedBranch>, ResourceFailure> {

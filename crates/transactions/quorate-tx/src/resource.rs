@@ -1,7 +1,7 @@
 //! The interface of transaction participants: databases, or anything else that can prepare, commit
 //! and roll back.
 
-use crate::BranchName;
+use crate::{BranchName, Error};
 use atomic_commit::Outcome;
 use std::future::{Future, ready};
 use std::sync::{Mutex, PoisonError};
@@ -76,6 +76,12 @@ pub trait Resource: Clone + Send + Sync + 'static {
         branch: &BranchName,
         outcome: Outcome,
     ) -> impl Future<Output = Result<FinishBranchResult, ResourceFailure>> + Send;
+
+    /// The error to report if the branch is rolled back, because some of its work may remain.
+    /// Called after [`Resource::begin`], and after each of the methods that take `work`.
+    fn lasting_writes(&self, _work: &Self::Work) -> Option<Error> {
+        None
+    }
 
     /// All prepared branches, including those of other software: see [`BranchName::parse`].
     fn prepared(&self)

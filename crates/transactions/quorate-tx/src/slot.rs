@@ -1,6 +1,7 @@
 //! One branch of a transaction that this process is running. The interface is the same for every
 //! kind of database.
 
+use crate::lasting_writes::SharedLastingWrites;
 use crate::record::{DatabaseKey, RecordedBranch, is_same_server};
 use crate::{
     BranchListing, BranchName, DatabaseDiagnostics, FinishBranchResult, Resource, ResourceFailure,
@@ -54,6 +55,7 @@ pub(crate) struct RunningBranch<R: Resource> {
     work: Option<R::Work>,
     receipt: String,
     is_prepared: bool,
+    lasting_writes: SharedLastingWrites,
     /// Whether the database has nothing of this branch, so that no command needs to reach it.
     is_withdrawn: bool,
     last_failure: Option<ResourceFailure>,
@@ -70,12 +72,14 @@ impl<R: Resource> RunningBranch<R> {
         resource: R,
         name: BranchName,
         time: Duration,
+        lasting_writes: SharedLastingWrites,
     ) -> Result<RunningBranch<R>, ResourceFailure> {
         let begin = async {
             let work = resource.begin(&name, time).await?;
             Ok((resource.identity().await?, work))
         };
         let (identity, work) = with_timeout(time, begin).await?;
+        lasting_writes.lock().await.0 = resource.lasting_writes(&work);
         Ok(RunningBranch {
             resource,
             name,
@@ -83,6 +87,7 @@ impl<R: Resource> RunningBranch<R> {
             work: Some(work),
             receipt: String::new(),
             is_prepared: false,
+            lasting_writes,
             is_withdrawn: false,
             last_failure: None,
             finish_failure: None,
@@ -138,6 +143,16 @@ impl<R: Resource> RunningBranch<R> {
         }
     }
 
+    async fn note_lasting_writes(&mut self, is_committed: bool) {
+        let error = match &self.work {
+            _ if is_committed => None,
+            // The program's own connection reports for a lent branch.
+            Some(work) if !R::IS_LENT => self.resource.lasting_writes(work),
+            Some(_) | None => return,
+        };
+        self.lasting_writes.lock().await.0 = error;
+    }
+
     /// Checks a prepared branch that no longer exists. An operator may have finished it manually,
     /// contrary to the outcome.
     async fn check_missing_branch(&mut self, outcome: Outcome) -> Result<(), ResourceFailure> {
@@ -190,6 +205,9 @@ impl<R: Resource> DynBranch for RunningBranch<R> {
             let time =
                 if commits && !self.may_be_finished { self.commit_timeout } else { ANSWER_MAX };
             let done = with_timeout(time, self.perform_command(command)).await;
+            let has_committed_alone =
+                matches!(command, ManagerCommand::CommitAlone(_)) && done.is_ok();
+            self.note_lasting_writes(commits || has_committed_alone).await;
             let finishes = matches!(command, ManagerCommand::Finish(..));
             match done {
                 Ok(input) => {

@@ -2,6 +2,7 @@
 
 use crate::coordinator::InProgressGuard;
 use crate::driver::CommitDriver;
+use crate::lasting_writes::{self, SharedLastingWrites};
 use crate::lease::CoordinatorLease;
 use crate::slot::{DynBranch, RunningBranch};
 use crate::tasks::DetachOnDropFuture;
@@ -28,6 +29,9 @@ use tokio::time::Instant;
 /// - Session settings, such as `search_path`, the role, `USE` and `sql_mode`, are reset before the
 ///   next transaction. Behind a pooler, use `SET LOCAL`.
 /// - Cancelling a query of `mysql_async` makes the connection unusable, so the transaction aborts.
+/// - No rollback undoes writes to a non-transactional table, or writes after the program's own
+///   `ROLLBACK`. [`Transaction::commit`] and [`Transaction::roll_back`] then return an error that
+///   says so. A transaction that is dropped logs that error.
 /// - A rollback waits for a statement that is still running. Limit that with `statement_timeout`.
 #[must_use = "a transaction that is dropped is rolled back"]
 pub struct Transaction {
@@ -36,6 +40,8 @@ pub struct Transaction {
     deadline: Instant,
     /// What must have succeeded before a commit: the resource, the method, and whether it has.
     required: Vec<(String, &'static str, Arc<AtomicBool>)>,
+    /// One entry for each branch.
+    lasting_writes: Vec<SharedLastingWrites>,
 }
 
 struct TransactionInner {
@@ -64,11 +70,16 @@ impl Transaction {
     ) -> Transaction {
         let transaction =
             Some(TransactionInner { in_progress, lease, slots: Vec::new(), is_shared: false });
-        Transaction { inner: transaction, deadline: Instant::now() + time, required: Vec::new() }
+        Transaction {
+            inner: transaction,
+            deadline: Instant::now() + time,
+            required: Vec::new(),
+            lasting_writes: Vec::new(),
+        }
     }
 
     fn inner_mut(&mut self) -> &mut TransactionInner {
-        self.inner.as_mut().expect("it has them until it ends")
+        self.inner.as_mut().expect(IS_THERE)
     }
 
     /// The transaction id, as `quorate tx list` shows it.
@@ -94,13 +105,14 @@ impl Transaction {
     ///
     /// # Errors
     /// If the database rejects the branch, or is unreachable.
+    #[expect(clippy::missing_panics_doc, reason = "only the end of the transaction takes `inner`")]
     pub async fn branch<R: Resource>(
         &mut self,
         resource: &R,
         label: &str,
     ) -> Result<&mut R::Work, Error> {
         let time = self.deadline.saturating_duration_since(Instant::now());
-        let transaction = self.inner_mut();
+        let transaction = self.inner.as_mut().expect(IS_THERE);
         let database = || resource.name().to_owned();
         let fail = |failure| Error::Database { database: database(), failure };
         let known = transaction
@@ -117,8 +129,12 @@ impl Transaction {
                 let (domain, id, branch) =
                     (transaction.lease.domain, guard.id, transaction.slots.len());
                 let name = BranchName { domain, id, branch, holder: 0 };
+                let lasting_writes = SharedLastingWrites::default();
                 let resource_branch =
-                    RunningBranch::begin(resource.clone(), name, time).await.map_err(fail)?;
+                    RunningBranch::begin(resource.clone(), name, time, Arc::clone(&lasting_writes))
+                        .await
+                        .map_err(fail)?;
+                self.lasting_writes.push(lasting_writes);
                 transaction.slots.push(((database(), label.to_owned()), Box::new(resource_branch)));
                 branch
             }
@@ -146,7 +162,8 @@ impl Transaction {
         let label = format!("\0{}", self.inner_mut().slots.len());
         let branch = self.branch(&ClientRunDatabase(database.clone()), &label).await?.clone();
         let is_prepared = self.require(database.name(), "prepare_branch");
-        Enlisted::begin(database, connection, (branch, is_prepared), time).await
+        let lasting_writes = Arc::clone(&self.lasting_writes[branch.branch]);
+        Enlisted::begin(database, connection, (branch, is_prepared, lasting_writes), time).await
     }
 
     /// Leaves a branch of a [`ClientRunDatabase`] out of the commit or rollback, which then does not
@@ -182,11 +199,12 @@ impl Transaction {
     ///
     /// # Errors
     /// [`Error::Aborted`] if it was rolled back, [`Error::BranchEnded`] if the program has ended a
-    /// branch itself, and [`Error::Unknown`] if the outcome is not known yet.
+    /// branch itself, [`Error::PartlyCommitted`] if the rollback has left writes, and
+    /// [`Error::Unknown`] if the outcome is not known yet.
     pub async fn commit(mut self) -> Result<CommitCompletion, Error> {
         let missing = self.required.iter().find(|(.., is)| !is.load(Ordering::Acquire)).cloned();
         if let Some((database, method, _)) = missing {
-            self.roll_back().await;
+            self.roll_back().await?;
             let failure = ResourceFailure::Refused(format!("{method} has not succeeded"));
             return Err(Error::Aborted(AbortCause::Database { database, failure }));
         }
@@ -194,8 +212,14 @@ impl Transaction {
     }
 
     /// Rolls the transaction back, and waits until its locks are released.
-    pub async fn roll_back(mut self) {
-        let _ = self.end(ManagerInput::GiveUp).await;
+    ///
+    /// # Errors
+    /// [`Error::BranchEnded`] or [`Error::PartlyCommitted`] if some of the work may remain.
+    pub async fn roll_back(mut self) -> Result<(), Error> {
+        match self.end(ManagerInput::GiveUp).await {
+            Err(error @ (Error::BranchEnded { .. } | Error::PartlyCommitted { .. })) => Err(error),
+            Ok(_) | Err(_) => Ok(()),
+        }
     }
 
     async fn end(&mut self, request: ManagerInput) -> Result<CommitCompletion, Error> {
@@ -212,7 +236,13 @@ impl Transaction {
             told = &mut told => told,
             () = &mut work => told.await,
         };
-        told.unwrap_or(Err(Error::Unknown { id }))
+        let result = told.unwrap_or(Err(Error::Unknown { id }));
+        if matches!(result, Err(Error::Aborted(_) | Error::BranchEnded { .. }))
+            && let Some(error) = lasting_writes::take_error(&self.lasting_writes).await
+        {
+            return Err(error);
+        }
+        result
     }
 
     fn take_commit_driver(
@@ -251,3 +281,5 @@ impl fmt::Debug for Transaction {
         f.debug_struct("Transaction").field("id", &self.id()).finish_non_exhaustive()
     }
 }
+
+const IS_THERE: &str = "it has its branches until it ends";

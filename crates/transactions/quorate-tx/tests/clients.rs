@@ -91,7 +91,7 @@ async fn a_commit_waits_for_the_primary_and_the_lock(
         assert_eq!(fixture.prepared(), 1, "{obstacle}");
         conn.query_drop(removal).await.unwrap();
     }
-    transaction.roll_back().await;
+    transaction.roll_back().await.unwrap();
 }
 
 async fn statements_work(fixture: &Fixture, coordinator: &Coordinator) {
@@ -146,7 +146,7 @@ async fn transactions_work_with_mysql() {
     let coordinator = fixture.setup().start().await.unwrap();
     let moved = transfer(&fixture, &coordinator, 10).await.unwrap();
     assert_eq!(moved.commit().await, Ok(CommitCompletion::Everywhere));
-    transfer(&fixture, &coordinator, 10).await.unwrap().roll_back().await;
+    transfer(&fixture, &coordinator, 10).await.unwrap().roll_back().await.unwrap();
     assert_eq!(fixture.balances(1), (90, 110));
     statements_work(&fixture, &coordinator).await;
     crate::barrier::in_mysql(&fixture).await;

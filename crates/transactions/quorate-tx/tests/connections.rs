@@ -61,7 +61,7 @@ async fn pgbouncer_in_transaction_mode_works() {
     let mut both = coordinator.begin(TIME).await.unwrap();
     both.on(&fixture.bank).await.unwrap();
     both.branch(&fixture.bank, "other").await.unwrap();
-    both.roll_back().await;
+    both.roll_back().await.unwrap();
     for round in 0..6 {
         if round == 3 {
             fixture.bank = pooled();
@@ -88,7 +88,7 @@ async fn the_idle_limit_holds_after_a_rollback() {
         let bank = transaction.on(&fixture.bank).await.unwrap();
         let limit = bank.query_one("SHOW idle_in_transaction_session_timeout", &[]).await.unwrap();
         assert_ne!(limit.get::<_, &str>(0), "0");
-        transaction.roll_back().await;
+        transaction.roll_back().await.unwrap();
     }
 }
 

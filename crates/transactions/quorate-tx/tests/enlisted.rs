@@ -46,7 +46,10 @@ async fn run_programs<B, S>(
                 Ending::Commit | Ending::Unprepared => {
                     assert_eq!(transaction.commit().await.is_ok(), commits, "{stray} {ending:?}")
                 }
-                Ending::RollBack => transaction.roll_back().await,
+                Ending::RollBack => {
+                    let is_undone = transaction.roll_back().await.is_ok();
+                    assert_eq!(is_undone, stray.starts_with("SELECT"), "{stray}");
+                }
                 Ending::Drop => drop(transaction),
             }
             moved += i64::from(commits);

@@ -9,6 +9,7 @@ mod enlisted;
 mod evidence;
 mod fixture;
 mod foreign_branches;
+mod lasting_writes;
 mod losses;
 mod manual;
 mod outcomes;

@@ -16,7 +16,7 @@ async fn transfer_is_atomic() {
 
     // One transaction is dropped, one is rolled back, and one misses its deadline.
     drop(transfer(&fixture, &coordinator, 10).await.unwrap());
-    transfer(&fixture, &coordinator, 10).await.unwrap().roll_back().await;
+    transfer(&fixture, &coordinator, 10).await.unwrap().roll_back().await.unwrap();
     let mut late = coordinator.begin(std::time::Duration::from_millis(300)).await.unwrap();
     late.on(&fixture.bank).await.unwrap().execute("DELETE FROM accounts", &[]).await.unwrap();
     late.on(&fixture.shop).await.unwrap().query_drop("DELETE FROM accounts").await.unwrap();

@@ -4,7 +4,7 @@ use super::dialect::{
     INTERRUPTION_CODES, LIST_BRANCHES_QUERY, OLDEST_MARIADB, RESOURCE_MANAGER_ERROR, SESSION_QUERY,
     VARIABLES_QUERY,
 };
-use super::{MariaDbConnection, MariaDbDriver, identity, variable_value};
+use super::{MariaDbConnection, MariaDbDriver, identity, tables, variable_value};
 use crate::ResourceFailure;
 use crate::pool::{DatabaseDriver, DatabaseError, TextRows};
 use futures_core::future::BoxFuture;
@@ -40,6 +40,10 @@ impl DatabaseDriver for MariaDbDriver {
                 });
             }
             connection.identity = identity::read_identity(&mut connection, &rows).await?;
+            // Sweeps repeat this query.
+            if self.identity.get().is_none() {
+                self.note_tables(MariaDbDriver::run(&mut connection, tables::TABLES_QUERY).await)?;
+            }
             self.identity.set(&connection.identity);
             connection.settings = MariaDbDriver::run(&mut connection, SESSION_QUERY).await?;
             Ok(connection)

@@ -37,6 +37,8 @@ pub(super) const LOCK_WAITERS_QUERY: &str = "SELECT CONCAT('InnoDB transaction '
 pub(super) const DETACHED_COUNT_QUERY: &str = "SELECT COUNT(*) FROM information_schema.innodb_trx WHERE \
     trx_mysql_thread_id = 0 AND trx_state = 'RUNNING' AND trx_started < NOW() - INTERVAL 1 MINUTE";
 pub(super) const UNKNOWN_CONNECTION: &str = "1094";
+pub(super) const INCOMPLETE_ROLLBACK: &str = "1196";
+pub(super) const DEADLOCK: &str = "1213";
 pub(super) const UNKNOWN_SAVEPOINT: &str = "1305";
 pub(super) const UNKNOWN_XID: &str = "1397";
 pub(super) const RESOURCE_MANAGER_ERROR: u16 = 1401;

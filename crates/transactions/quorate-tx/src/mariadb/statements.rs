@@ -1,7 +1,7 @@
 //! The statements of a branch that a client runs on its own connection.
 
-use super::dialect::PREPARE;
-use super::{MariaDb, format_xid, timeout_seconds};
+use super::dialect::{INCOMPLETE_ROLLBACK, PREPARE};
+use super::{MariaDb, format_xid, tables, timeout_seconds};
 use crate::{BranchName, BranchStatements};
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ impl MariaDb {
         // branch.
         let enter = format!(
             "SET @quorate_lock = GET_LOCK('{branch}', 0), @quorate_wait_timeout = @@wait_timeout, \
-             @quorate_open = '{branch}', SESSION wait_timeout = {limit}"
+             @quorate_open = '{branch}', @quorate_warning = 0, SESSION wait_timeout = {limit}"
         );
         let (is_open, release) =
             (format!("@quorate_open <=> '{branch}'"), format!("RELEASE_LOCK('{branch}')"));
@@ -27,6 +27,8 @@ impl MariaDb {
         // deadlock, the branch still occupies the connection although `@@in_transaction` is 0.
         let roll_back = format!(
             "/*M! BEGIN NOT ATOMIC DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END; \
+             DECLARE CONTINUE HANDLER FOR {INCOMPLETE_ROLLBACK} \
+             SET @quorate_warning = {INCOMPLETE_ROLLBACK}; \
              IF @@in_transaction OR {is_open} THEN XA END {xid}; XA ROLLBACK {xid}; \
              SET @quorate_open = NULL; END IF; END */"
         );
@@ -40,6 +42,7 @@ impl MariaDb {
         BranchStatements {
             begin: vec![format!("XA START {xid}"), enter],
             guard: Vec::new(),
+            check_tables: tables::check_statements(),
             release: Vec::new(),
             prepare: vec![end.clone(), format!("{PREPARE} {xid}"), leave.clone()],
             commit_read_only: vec![
@@ -53,9 +56,24 @@ impl MariaDb {
             abandon: vec![
                 format!("{roll_back} /*!80000 {end} */"),
                 format!("/*M! DO 0 */ /*!80000 XA ROLLBACK {xid} */"),
+                "/*M! DO 0 */ /*!80000 GET DIAGNOSTICS CONDITION 1 @quorate_warning = MYSQL_ERRNO */".to_owned(),
                 leave,
+                tables::report_lasting_writes_if(&format!("@quorate_warning = {INCOMPLETE_ROLLBACK}")),
             ],
             roll_back: vec![roll_back, leave_if_ended],
         }
+    }
+
+    /// Like [`MariaDb::statements`], without the check that this database's tables do not need.
+    pub(crate) fn statements_for_own_tables(
+        &self,
+        branch: &BranchName,
+        time: Duration,
+    ) -> BranchStatements {
+        let mut statements = MariaDb::statements(branch, Some(time));
+        if !self.has_non_transactional_tables() {
+            statements.check_tables.clear();
+        }
+        statements
     }
 }

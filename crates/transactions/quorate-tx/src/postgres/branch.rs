@@ -27,7 +27,16 @@ impl Postgres {
         let (prepare, roll_back) = (vec![prepare_sql(branch)], vec!["ROLLBACK".to_owned()]);
         let commit_read_only = vec!["COMMIT".to_owned()];
         let abandon = roll_back.clone();
-        BranchStatements { begin, guard, release, prepare, commit_read_only, abandon, roll_back }
+        BranchStatements {
+            begin,
+            guard,
+            check_tables: Vec::new(),
+            release,
+            prepare,
+            commit_read_only,
+            abandon,
+            roll_back,
+        }
     }
 
     /// Like [`Postgres::statements`], for a branch that this process will finish.

@@ -3,8 +3,9 @@
 //! The guard takes a snapshot, after which PostgreSQL refuses `SET TRANSACTION`. So it is declared
 //! as late as possible: before a statement that could commit, or when the program gets the client.
 
+use super::branch::ENDED_EARLY_CODE;
 use super::{DECLARE_COMMIT_GUARD, PostgresDriver};
-use crate::pool::PooledConnection;
+use crate::pool::{DatabaseError, PooledConnection, TextRows};
 use std::ops::Deref;
 use std::pin::pin;
 use std::sync::Once;
@@ -23,14 +24,25 @@ pub struct PostgresBranch {
     pub(super) is_prepared: bool,
     /// PostgreSQL's transaction ID, once the branch has written.
     pub(super) transaction_id: String,
+    /// Whether the program has ended the transaction, and nothing has refused its later writes.
+    pub(super) may_have_lasting_writes: bool,
+    /// Whether the work is over, so that only this crate can have ended the transaction since.
+    pub(super) is_ending: bool,
     is_used: AtomicBool,
     guard: Once,
 }
 
 impl PostgresBranch {
     pub(super) fn new(connection: PooledConnection<PostgresDriver>) -> PostgresBranch {
-        let (is_prepared, transaction_id, is_used) = Default::default();
-        PostgresBranch { connection, is_prepared, transaction_id, is_used, guard: Once::new() }
+        PostgresBranch {
+            connection,
+            is_prepared: false,
+            transaction_id: String::new(),
+            may_have_lasting_writes: false,
+            is_ending: false,
+            is_used: AtomicBool::new(false),
+            guard: Once::new(),
+        }
     }
 
     /// See [`Client::execute`].
@@ -61,6 +73,15 @@ impl PostgresBranch {
     /// If a statement fails.
     pub async fn simple_query(&self, sql: &str) -> Result<Vec<SimpleQueryMessage>, Error> {
         self.client(needs_guard(sql)).simple_query(sql).await
+    }
+
+    /// Runs statements that begin with [`check_in_branch_sql`](super::branch::check_in_branch_sql).
+    pub(super) async fn run_after_work(&mut self, sql: &str) -> Result<TextRows, DatabaseError> {
+        self.is_ending = true;
+        let result = self.connection.run(sql).await;
+        let has_ended = result.as_ref().is_err_and(|error| error.code == ENDED_EARLY_CODE);
+        self.may_have_lasting_writes = has_ended && !self.connection.is_write_protected;
+        result
     }
 
     fn client(&self, needs_guard: bool) -> &Client {

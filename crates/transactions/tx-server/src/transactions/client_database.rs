@@ -33,6 +33,7 @@ pub(crate) struct BranchResponse {
     branch: String,
     begin: Vec<String>,
     guard: Vec<String>,
+    check_tables: Vec<String>,
     release: Vec<String>,
     prepare: Vec<String>,
     commit_read_only: Vec<String>,
@@ -49,6 +50,7 @@ impl BranchResponse {
             branch: label.to_owned(),
             begin: statements.begin,
             guard: statements.guard,
+            check_tables: statements.check_tables,
             release: statements.release,
             prepare: statements.prepare,
             commit_read_only: statements.commit_read_only,
@@ -81,9 +83,9 @@ impl ClientDatabase {
                 (branch.clone(), database.statements_for_own_role(branch, time))
             }
             ClientDatabase::MariaDb(database) => {
-                let branch =
-                    transaction.branch(&ClientRunDatabase(database.clone()), label).await?;
-                (branch.clone(), ClientRunDatabase::<MariaDb>::statements(branch, time))
+                let database = ClientRunDatabase(database.clone());
+                let branch = transaction.branch(&database, label).await?;
+                (branch.clone(), database.statements_for_own_tables(branch, time))
             }
         })
     }

@@ -133,7 +133,8 @@ impl TransactionEntry {
         let mut state = if request == Some(true) {
             TransactionState::from_commit_result(transaction.commit().await)
         } else {
-            transaction.roll_back().await;
+            // Only a client can know whether its rollback has left writes.
+            let _ = transaction.roll_back().await;
             let reason = if request.is_some() || is_resolved { "on request" } else { "timed out" };
             TransactionState::Aborted { reason: reason.to_owned() }
         };
