@@ -13,6 +13,7 @@ import dataclasses
 import functools
 import random
 import signal
+import sys
 import threading
 import time
 import urllib.request
@@ -27,6 +28,8 @@ from transactions.faults import Admin, Interruption, Proxy
 
 HARMLESS = ["add"] * 6 + ["read", "savepoint", "failing savepoint", "enlist again", "thread"]
 MISTAKES = ["error", "COMMIT", "ROLLBACK", "commit", "rollback", "close", "deadlock", "disconnect", "signal"]
+ENDINGS = ["commit", "rollback"]
+POSTPONES_CANCELLATIONS = sys.version_info >= (3, 11)
 DJANGO_VIEWS = ["middleware", "decorator", "middleware and decorator"]
 
 
@@ -120,10 +123,19 @@ class Program:
         if self._interrupt and not self._setting.proxy.interruptions.pop(block.id, None):
             expected = asyncio.CancelledError if self._is_async else self._interrupt
             is_unknown = block.id in self._setting.proxy.unanswered
-            error = tx.OutcomeUnknownError if issubclass(expected, Exception) else expected
-            assert isinstance(raised, error), f"{raised!r} instead of {error}"
-            assert error is expected or isinstance(raised.__cause__, expected), f"{raised!r} lacks its cause"
+            is_postponed = self._is_async and POSTPONES_CANCELLATIONS
+            error = tx.OutcomeUnknownError if is_postponed or issubclass(expected, Exception) else expected
+            if is_postponed and block.outcome == "committed":
+                # FastAPI may get the cancellation while it responds.
+                assert raised is None or self._framework, f"{raised!r} after a commit"
+            else:
+                assert isinstance(raised, error), f"{raised!r} instead of {error}"
+                assert error is expected or isinstance(raised.__cause__, expected), f"{raised!r} lacks its cause"
             assert (block.outcome == "unknown") == is_unknown, f"{block.outcome} after an interruption"
+        elif block.outcome == "partly committed":
+            # The client cannot tell that nothing has followed these statements. The balances must show it.
+            assert any(name == "bank" and action.lower() in ENDINGS for name, action, _ in self._actions), repr(raised)
+            assert isinstance(raised, (tx.PartlyCommittedError, KeyboardInterrupt)), repr(raised)
         else:
             assert block.outcome == ("aborted" if raised else "committed"), f"{block.outcome} after {raised!r}"
         if block.outcome == "unknown":
@@ -132,7 +144,8 @@ class Program:
         else:
             self._expected = {name: amount + self._hooked[name] for name, amount in self._expected.items()}
         state = tx.Coordinator(server).state(block.id).replace("committing", "committed")
-        assert block.outcome in (state, "unknown"), f"{block.outcome}, but {state} on the server"
+        outcome = "aborted" if block.outcome == "partly committed" else block.outcome
+        assert outcome in (state, "unknown"), f"{block.outcome}, but {state} on the server"
         return state == "committed"
 
     async def _run_block(self, clients: Mapping[str, Client]) -> BaseException | None:
@@ -150,6 +163,9 @@ class Program:
                 await self._in_block(work)
             except BaseException as error:
                 raised = error
+        # The block has postponed the cancellation, and the next block must not get it.
+        if self._is_async and POSTPONES_CANCELLATIONS and (task := asyncio.current_task()) and task.cancelling():
+            task.uncancel()
         return raised
 
     async def _work(

@@ -31,6 +31,7 @@ from quorate.tx import (
     BranchEndedError,
     Call,
     Coordinator,
+    PartlyCommittedError,
     Step,
     Transaction,
     TransactionError,
@@ -255,7 +256,7 @@ async def behind_pgbouncer() -> None:
             (await tx.enlist("bank", blocking)).cursor().execute(insert(1))
             await (await tx.enlist("bank", raw)).execute(insert(2))
     engine = sqlalchemy.create_engine("postgresql+psycopg2://", creator=lambda: blocking)
-    with expect("ROLLBACK behind PgBouncer", [4, 0], BranchEndedError), coordinator.transaction() as block:
+    with expect("ROLLBACK behind PgBouncer", [4, 0], PartlyCommittedError), coordinator.transaction() as block:
         (session := block.enlist("bank", orm.Session(engine))).execute(text("ROLLBACK"))
         for _ in range(4):
             await raw.execute(insert(1))

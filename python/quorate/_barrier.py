@@ -7,6 +7,7 @@ sender of a message and its check-back compete for the row `decided` in the same
 from __future__ import annotations
 
 import inspect
+import logging
 import re
 import warnings
 from collections.abc import Callable
@@ -45,7 +46,7 @@ class Barrier:
         if self._action not in ("try", "confirm", "cancel"):
             raise ValueError(f"{self._action!r} is not a valid action; a check-back needs check_back()")
         self._work, self._is_async = Work(connection, is_async), is_async
-        self._expects_writes = False
+        self._expects_writes = self._has_logged = False
 
     async def handle(self, work: Callable[[], object]) -> int:
         try:
@@ -102,6 +103,13 @@ class Barrier:
 
     async def close(self) -> None:
         await self._work.release(False)
+        # An exception would turn a refusal into a failure. The servers would retry that, and so repeat the writes.
+        if self._work.lasting_writes and not self._has_logged:
+            self._has_logged = True
+            text = "the %s of step %s of %s has failed, but %s"
+            logging.getLogger("quorate").error(
+                text, self._action, self._step, self._transaction, self._work.lasting_writes
+            )
 
     async def _insert(self, action: str) -> bool:
         return await insert_row(self._work, self._transaction, self._step, action)

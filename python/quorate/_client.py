@@ -24,6 +24,7 @@ from quorate._errors import (
     AbortedError,
     AlreadyCommittedError,
     OutcomeUnknownError,
+    PartlyCommittedError,
     StepError,
     SubmissionUnknownError,
     TransactionError,
@@ -183,6 +184,7 @@ class OpenTransaction:
         self._messages: dict[str, list[Callable[[], bool]]] = {}
         self._unconfirmed_messages = 0
         self.outcome, self.is_pending = "open", False
+        self.partial_failure: PartlyCommittedError | None = None
         self.grace = GracePeriod(min(client.patience, _GRACE_MAX))
 
     def reserve(self, branches: list[Answer], until: float) -> None:
@@ -300,11 +302,15 @@ class OpenTransaction:
         """
         if self.outcome == "open":
             await self._abort()
-            return
-        # The commit may not have released the connections. A second interruption must not hide the outcome.
-        with contextlib.suppress(Exception):
-            await release_all(self._all, self.outcome == "committed")
-        raise_if_may_have_committed(self.id, self.outcome, error)
+        else:
+            # The commit may not have released the connections. A second interruption must not hide the outcome.
+            with contextlib.suppress(Exception):
+                await release_all(self._all, self.outcome == "committed")
+        reasons = [work.lasting_writes for work in self._all if work.lasting_writes]
+        if self.outcome == "aborted" and reasons:
+            self.partial_failure = PartlyCommittedError(self.id, "; ".join(reasons))
+            self.outcome = "partly committed"
+        raise_if_may_have_committed(self.id, self.outcome, error, self.partial_failure)
 
     async def _abort(self) -> None:
         self.outcome = "aborted"
@@ -416,7 +422,7 @@ class LocalTransaction(OpenTransaction):
 
 
 def _statements(branch: Answer) -> Statements:
-    lists = map(branch.statements, ("begin", "release", "prepare", "commit_read_only", "abandon"))
+    lists = map(branch.statements, ("begin", "check_tables", "release", "prepare", "commit_read_only", "abandon"))
     return Statements(branch.text("database"), branch.text("branch"), *lists)
 
 

@@ -16,6 +16,8 @@ class Statements:
     #: Tells the branches of one database apart.
     label: str = ""
     begin: Sequence[str] = ()
+    #: These fail if the work may have written to a non-transactional table. Empty if the database has no such table.
+    check_tables: Sequence[str] = ()
     release: Sequence[str] = ()
     prepare: Sequence[str] = ()
     #: These replace `prepare` in a branch without writes. Servers of earlier releases send none.
@@ -48,6 +50,8 @@ class Driver(abc.ABC):
     is_nested = False
     #: Whether the program has rolled a local transaction back with the connection's method.
     was_rolled_back = False
+    #: Why a rollback may leave some of the work in effect. It is final after `end` or `abandon`.
+    lasting_writes: str | None = None
 
     @abc.abstractmethod
     async def is_in_transaction(self) -> bool: ...

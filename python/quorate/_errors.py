@@ -14,9 +14,7 @@ class AbortedError(TransactionError):
 class BranchEndedError(TransactionError):
     """The program has ended a connection's transaction itself, so the block has rolled back.
 
-    Later writes on that connection were refused, unless the program began a transaction of its own in SQL or sent them
-    in one string with the `ROLLBACK`. Such writes may have committed, as may those of plain psycopg2 or asyncpg behind
-    a pooler.
+    Later writes on that connection were refused. Where they cannot be, the block raises `PartlyCommittedError` instead.
     """
 
 
@@ -51,13 +49,19 @@ class OutcomeUnknownError(TransactionError):
 
 
 class PartlyCommittedError(TransactionError):
-    """The block of `Coordinator.message` has failed after a `COMMIT` or DDL in MySQL had committed its earlier work.
+    """The block has failed, but some of its work has taken effect, or may have. Do not run the block again.
 
-    The message with this `id` is sent. Do not run the block again.
+    The block's own exception is the `__cause__`. The text says which of these has happened:
+
+    - The block has written to a non-transactional table, such as MyISAM's. If the database has such tables and cannot
+      be asked, as after a lost connection, the block assumes this.
+    - The program has ended a transaction in PostgreSQL itself, on a connection where later statements can commit.
+    - In `Coordinator.message`, a `COMMIT` or DDL in MySQL has committed the earlier work. Only in this case is the
+      message with this `id` sent, and its `outcome` is `committed`.
     """
 
-    def __init__(self, id: str) -> None:  # noqa: A002
-        super().__init__(id, "a statement has committed before the block ended, so the message is sent")
+    def __init__(self, id: str, why: str) -> None:  # noqa: A002
+        super().__init__(id, why)
         self.id = id
 
 
@@ -69,12 +73,16 @@ class SubmissionUnknownError(TransactionError):
         self.key = key
 
 
-def raise_if_may_have_committed(name: str, outcome: str, error: BaseException) -> None:
+def raise_if_may_have_committed(
+    name: str, outcome: str, error: BaseException, partial_failure: PartlyCommittedError | None = None
+) -> None:
     """Replaces the exception of a block that may have committed, because programs retry after any ordinary one.
 
     A cancellation or an exit is no `Exception`, and must reach the code that has asked for it.
     """
     if not isinstance(error, Exception) or isinstance(error, (OutcomeUnknownError, PartlyCommittedError)):
         return
+    if partial_failure:
+        raise partial_failure from error
     if outcome in ("committed", "unknown"):
         raise OutcomeUnknownError(name, f"interrupted by {error!r}") from error

@@ -25,7 +25,7 @@ class Message:
     """The block of `Coordinator.message`."""
 
     id = ""
-    #: `open`, `committed`, `aborted` or `unknown`. Read it if a cancellation or an exit has ended the block.
+    #: See `Transaction.outcome`. The message is sent if and only if the block has `committed`.
     outcome = "open"
 
     def __str__(self) -> str:
@@ -39,6 +39,7 @@ class LocalMessage:
         self._client, self._connection = client, connection
         self._work = Work(connection, client.is_async)
         self._has_begun = False
+        self.partial_failure: PartlyCommittedError | None = None
         self.view, self.grace = Message(), GracePeriod(_GRACE_MAX)
 
     async def prepare(
@@ -74,7 +75,8 @@ class LocalMessage:
                 raise OutcomeUnknownError(self.view.id, f"the commit has failed with {error!r}") from error
             # The response to the commit was lost, or the program has committed in SQL.
             if isinstance(error, TransactionError):
-                raise PartlyCommittedError(self.view.id) from error
+                self.partial_failure = PartlyCommittedError(self.view.id, _COMMITTED_EARLY)
+                raise self.partial_failure from error
         else:
             self.view.outcome = "committed"
             try:
@@ -85,21 +87,26 @@ class LocalMessage:
     async def fail(self, error: BaseException) -> None:
         """See `OpenTransaction.fail`."""
         if self.view.outcome == "open":
-            await self._abort(error)
-            return
-        with contextlib.suppress(Exception):
-            await self._work.release(self.view.outcome == "committed")
-        raise_if_may_have_committed(self.view.id, self.view.outcome, error)
+            await self._abort()
+        else:
+            with contextlib.suppress(Exception):
+                await self._work.release(self.view.outcome == "committed")
+        if self.view.outcome == "aborted" and self._work.lasting_writes:
+            self.partial_failure = PartlyCommittedError(self.view.id, self._work.lasting_writes)
+            self.view.outcome = "partly committed"
+        raise_if_may_have_committed(self.view.id, self.view.outcome, error, self.partial_failure)
 
-    async def _abort(self, error: BaseException) -> None:
+    async def _abort(self) -> None:
         self.view.outcome = "aborted"
         if not self._has_begun:
             await self._work.release(False)
             await self._report()
             return
-        await self._end_in_doubt()
-        if self.view.outcome == "committed" and isinstance(error, Exception):
-            raise PartlyCommittedError(self.view.id) from error
+        try:
+            await self._end_in_doubt()
+        finally:
+            if self.view.outcome == "committed":
+                self.partial_failure = PartlyCommittedError(self.view.id, _COMMITTED_EARLY)
 
     async def _end_in_doubt(self) -> None:
         """Asks the database, because even a block that raised may have run a `COMMIT` or DDL in MySQL."""
@@ -115,4 +122,5 @@ class LocalMessage:
         await self._client.report_message(self.view.id, self.view.outcome == "committed")
 
 
+_COMMITTED_EARLY = "a statement has committed before the block ended, so the message is sent"
 _GRACE_MAX = 5.0

@@ -2,6 +2,9 @@
 
 In a branch, the database itself refuses to commit or roll back, also after a deadlock. A local transaction does not use
 XA, which Galera and most proxies lack. It has a savepoint instead, which any later transaction lacks.
+
+No rollback undoes writes to a non-transactional table. The database warns of them at the rollback, but not after a
+prepare or a lost connection. So in a database with such tables, a branch is suspected until `check_tables` succeeds.
 """
 
 from __future__ import annotations
@@ -41,6 +44,8 @@ class MySql(Driver):
         self._writes = Writes()
         self._attempts: int | None = None
         self._expects_commit = False
+        #: The branch's `check_tables`, until they have run. After the transaction has ended, they would succeed.
+        self._table_check: Sequence[str] = ()
 
     async def is_in_transaction(self) -> bool:
         # PyMySQL does not update the status after a statement that returns rows.
@@ -55,12 +60,15 @@ class MySql(Driver):
             return Statements(begin=[_GUARD], check=[_RELEASE_GUARD, _GUARD], prepare=[_RELEASE_GUARD])
         xid = uuid.uuid4().hex
         start, end, commit, rollback = (f"XA {verb} '{xid}'" for verb in ("START", "END", "COMMIT", "ROLLBACK"))
-        return Statements(begin=[start], check=[end], prepare=[f"{commit} ONE PHASE"], abandon=[end, rollback])
+        begin, abandon = [start, _CLEAR_WARNINGS], [end, rollback, _WARNINGS]
+        return Statements(begin=begin, check=[end], prepare=[f"{commit} ONE PHASE"], abandon=abandon)
 
     async def begin(self) -> None:
         self._guard_connection()
         if self.statements:
             self._run(*self.statements.begin)
+            self._table_check = self.statements.check_tables
+            self.lasting_writes = _SUSPECTED if self._table_check else None
             return
         # After a deadlock or a rollback, a later write must not commit by itself.
         self._restore.callback(self._connection.autocommit, self._connection.get_autocommit())
@@ -86,12 +94,15 @@ class MySql(Driver):
             raise
 
     async def end(self) -> None:
+        await self._check_tables()
         await self.check(self.statements.prepare if self.statements else [_RELEASE_GUARD, "COMMIT"])
         self._finish([])
 
     async def abandon(self) -> None:
-        statements = self.statements.abandon if self.statements else ["DO 0", "ROLLBACK"]
+        statements = self.statements.abandon if self.statements else ["DO 0", "ROLLBACK", _WARNINGS]
         try:
+            with contextlib.suppress(self._connection.Error, AbortedError):
+                await self._check_failed_work()
             self._run(*statements[:1])
         except self._connection.Error:
             pass  # MySQL refuses the first statement after a deadlock, but still needs the others
@@ -130,6 +141,41 @@ class MySql(Driver):
     async def may_have_written(self) -> bool:
         return not self._writes.are_all_void and (self._attempts is None or self._count_attempts() != self._attempts)
 
+    async def _check_tables(self) -> None:
+        statements, self._table_check = self._table_check, ()
+        if not statements:
+            return
+        try:
+            await self.check(statements)
+        except self._connection.Error as error:
+            if _code_of(error) not in (_LASTING_WRITES_REPORTED, _SAVEPOINT_REFUSED):
+                raise
+        else:
+            self.lasting_writes = None
+
+    async def _check_failed_work(self) -> None:
+        # A deadlock has rolled the work back already, so its error carries the warning.
+        if _DEADLOCK in (codes := self._warning_codes()):
+            self._table_check = ()
+            self.lasting_writes = _LASTING if _INCOMPLETE_ROLLBACK in codes else None
+        await self._check_tables()
+
+    def _roll_back(self, statements: Sequence[str]) -> None:
+        """Runs statements of a rollback, and notes if one of them reports lasting writes."""
+        for statement in statements:
+            try:
+                if statement != _WARNINGS:
+                    self._run(statement)
+                elif _INCOMPLETE_ROLLBACK in self._warning_codes():
+                    self.lasting_writes = _LASTING
+            except self._connection.Error as error:
+                if _code_of(error) != _LASTING_WRITES_REPORTED:
+                    raise
+                self.lasting_writes = _LASTING
+
+    def _warning_codes(self) -> list[int]:
+        return self._exchange(lambda: self._numbers(_WARNINGS, "Code"))
+
     def _guard_connection(self) -> None:
         query = self._connection.query
         self._replace("query", lambda *arguments, **options: self._exchange(lambda: query(*arguments, **options)))
@@ -139,17 +185,21 @@ class MySql(Driver):
 
     def _count_attempts(self) -> int | None:
         """The rows that the connection has written, including those that were rejected or rolled back."""
+        counts = self._numbers(_WRITES, "Value")
+        return sum(counts) if counts else None
+
+    def _numbers(self, query: str, second_column: str) -> list[int]:
         with contextlib.closing(self._connection.cursor()) as cursor:
-            cursor.execute(_WRITES)
-            values = [row["Value"] if isinstance(row, Mapping) else row[1] for row in cursor.fetchall()]
-        return sum(int(str(value)) for value in values) if values else None
+            cursor.execute(query)
+            values = [row[second_column] if isinstance(row, Mapping) else row[1] for row in cursor.fetchall()]
+        return [int(str(value)) for value in values]
 
     def _finish(self, statements: Sequence[str]) -> None:
         """Leaves the connection as it was before the transaction, or closes it."""
         is_clean = False
         try:
             with contextlib.suppress(Exception):
-                self._run(*statements)
+                self._roll_back(statements)
                 self._remove_replacements()
                 self._restore.close()
                 is_clean = True
@@ -161,7 +211,7 @@ class MySql(Driver):
                         clean_up()
 
     def _note_rollback(self) -> None:
-        self._run("ROLLBACK")
+        self._roll_back(["ROLLBACK", _WARNINGS])
         # The program believes that its earlier work is committed, so the block must fail.
         self.was_rolled_back = not self._expects_commit
 
@@ -264,9 +314,19 @@ def _refuse_autocommit(value: bool) -> None:
 _GUARD = "SAVEPOINT quorate_guard"
 _RELEASE_GUARD = f"RELEASE {_GUARD}"
 _IN_TRANSACTION = 1
+_SAVEPOINT_REFUSED = 1178
 _UNKNOWN_VARIABLE = 1193
+_INCOMPLETE_ROLLBACK = 1196
+_DEADLOCK = 1213
+# The server's statements fail by giving a setting an invalid value.
+_LASTING_WRITES_REPORTED = 1231
 _NO_SUCH_SAVEPOINT = 1305
 _TRANSACTION_IN_PROGRESS = 1568
 _OUT_OF_SYNC = 2014
 _ROLLED_BACK = (1399, 1402, 1613, 1614)
+_WARNINGS = "SHOW WARNINGS"
+# MariaDB keeps the warnings of earlier statements until a statement uses a table.
+_CLEAR_WARNINGS = "DO (SELECT 1 FROM (SELECT 1) one)"
+_LASTING = "writes to a non-transactional table, such as MyISAM's, could not be rolled back"
+_SUSPECTED = "the database has non-transactional tables, such as MyISAM's, and writes to them may remain"
 _WRITES = "SHOW SESSION STATUS WHERE Variable_name IN ('Handler_write', 'Handler_update', 'Handler_delete')"

@@ -3,6 +3,8 @@
 - A holdable cursor guards the transaction. `COMMIT` has to evaluate its query, which fails. The cursor is closed at
   the end, which in turn fails in any other transaction.
 - If the program rolls back, its next transaction is read-only, and an ORM's next statement is refused.
+- Statements in one string with that `ROLLBACK`, or after the program's own `BEGIN`, are refused only if the whole
+  session is read-only. Otherwise they may commit, so `lasting_writes` reports any transaction that the program ends.
 
 Behind a pooler no setting outlasts the transaction, so PgBouncer may be in transaction mode.
 """
@@ -30,6 +32,9 @@ class Postgres(Driver):
         #: Whether leaving `_block` sends `COMMIT` even if no transaction is open.
         self._always_sends_commit = True
         self._writes: dict[object, object] = {}
+        #: Whether the program has the connection, so that only it can have ended the transaction.
+        self._is_working = False
+        self._is_session_read_only = False
 
     @abc.abstractmethod
     def status(self) -> int:
@@ -61,7 +66,7 @@ class Postgres(Driver):
     def local_statements(self) -> Statements:
         # The savepoint keeps the constraints deferred for the rest of a test.
         constraints = ["SAVEPOINT quorate", "SET CONSTRAINTS ALL IMMEDIATE", "ROLLBACK TO quorate", "RELEASE quorate"]
-        return Statements(check=["MOVE 0 IN quorate_guard", *constraints])
+        return Statements(check=[_FIND_GUARD, *constraints])
 
     async def begin(self) -> None:
         begin = [one for one in self.statements.begin if one != "BEGIN"] if self.statements else []
@@ -71,6 +76,7 @@ class Postgres(Driver):
             await self._run(*begin, GUARD)
         else:
             await self._open(begin)
+        self._is_working = True
 
     async def check(self, statements: Sequence[str]) -> None:
         try:
@@ -78,6 +84,7 @@ class Postgres(Driver):
         except Exception as error:
             code = getattr(error, "sqlstate", None) or getattr(error, "pgcode", None)
             if code == _NO_SUCH_CURSOR:
+                self._note_early_end()
                 raise BranchEndedError(ENDED) from error
             if code == _IN_FAILED_TRANSACTION:
                 kind = AbortedError if self.statements else RuntimeError
@@ -89,6 +96,9 @@ class Postgres(Driver):
         prepare = list(statements.prepare)
         if prepare and self._always_sends_commit:
             prepare.append("BEGIN")  # otherwise that COMMIT causes a warning
+        if self.has_left_transaction():
+            self._note_early_end()
+        self._is_working = False
         # The server's statements also close the cursor, but servers of earlier releases send none.
         await self.check([*(statements.release or ["CLOSE quorate_guard"]), *prepare])
         await self._block.aclose()
@@ -100,6 +110,8 @@ class Postgres(Driver):
 
     async def abandon(self) -> None:
         try:
+            with contextlib.suppress(Exception):
+                await self._check_failed_work()
             with contextlib.suppress(Exception):
                 await self._block.__aexit__(AbortedError, AbortedError(), None)
         finally:
@@ -127,6 +139,19 @@ class Postgres(Driver):
         tables = await self._rows(_WRITES)
         return not tables or any(is_locked and count != self._writes.get(table) for table, count, is_locked in tables)
 
+    async def _check_failed_work(self) -> None:
+        was_working, self._is_working = self._is_working, False
+        if not was_working or self._is_session_read_only:
+            return
+        if self.has_left_transaction():
+            self._note_early_end()
+        elif self.status() == IN_TRANSACTION:
+            await self.check([_FIND_GUARD])
+
+    def _note_early_end(self) -> None:
+        if not self._is_session_read_only:
+            self.lasting_writes = _ENDED_EARLY
+
     def _is_reusable(self) -> bool:
         return self.status() == IDLE and not self._changed_settings
 
@@ -148,6 +173,7 @@ class Postgres(Driver):
         if has_changed := bool(await execute(f"{_SESSION_READ_ONLY} AND pg_backend_pid() = {pid}")):
             self._restore_later(lambda: execute("SET default_transaction_read_only = off"))
         self._changed_settings -= 1
+        self._is_session_read_only = has_changed
         return has_changed
 
     async def _set(self, connection: object, name: str, value: object) -> object:
@@ -187,6 +213,8 @@ _IN_FAILED_TRANSACTION = "25P02"
 _NO_SUCH_CURSOR = "34000"
 # The error for the unknown setting quotes the text.
 GUARD = "DECLARE quorate_guard CURSOR WITH HOLD FOR SELECT current_setting('only Quorate may commit this transaction')"
+_FIND_GUARD = "MOVE 0 IN quorate_guard"
+_ENDED_EARLY = "the program has ended a transaction in PostgreSQL itself, and its later statements may have committed"
 _DEFAULT_ACCESS = "SELECT set_config('transaction_read_only', current_setting('default_transaction_read_only'), true)"
 _WRITE_LOCKS = "SELECT relation FROM pg_locks WHERE pid = pg_backend_pid() AND mode = 'RowExclusiveLock'"
 # The tables with writes, how many, and whether the transaction has a write lock. No rows if nothing is counted.

@@ -62,6 +62,8 @@ class Psycopg(Postgres):
         if self.statements and self._connection.pgconn.pipeline_status:
             raise ValueError("a connection cannot be enlisted in pipeline mode: open the pipeline inside the block")
         await super().begin()
+        if hasattr(self._connection, "_get_tx_start_command"):
+            self._notice_next_transaction()
 
     async def execute(self, statement: str) -> int:
         return (await self._cursor(statement)).rowcount
@@ -123,6 +125,18 @@ class Psycopg(Postgres):
                 await result(cursor.execute(statement, prepare=False))
         return cursor
 
+    def _notice_next_transaction(self) -> None:
+        """Once a statement has failed in psycopg's next transaction, no query can tell it from the block's."""
+        connection, start_command = self._connection, self._connection._get_tx_start_command
+
+        def note_start() -> bytes:
+            if self._is_working:
+                self._note_early_end()
+            return start_command()
+
+        self._restore_later(lambda: delattr(connection, "_get_tx_start_command"))
+        setattr(connection, "_get_tx_start_command", note_start)  # noqa: B010
+
     def _allow_set_transaction(self, begin: list[str]) -> None:
         """Begins the branch again if its first statement is `SET TRANSACTION`, which must precede the guard."""
         connection, base = self._connection, self._connection.cursor_factory
@@ -131,11 +145,13 @@ class Psycopg(Postgres):
             is_first, connection.cursor_factory = connection.cursor_factory is not base, base
             begins_again = is_first and isinstance(query, str) and _SET_TRANSACTION.match(query)
             if begins_again:
+                self._is_working = False
                 run(self._run(_FAIL_IF_WRITTEN, "ROLLBACK"))
                 run(self._run(*begin))
             done = getattr(base, "execute")(cursor, query, *arguments, **options)  # noqa: B009
             if begins_again:
                 run(self._run(GUARD))
+                self._is_working = True
             return done
 
         self._restore_later(lambda: setattr(connection, "cursor_factory", base))

@@ -32,7 +32,7 @@ class Work:
         """`bind` is one of a session's engines. `others` is the open work of the same block."""
         self.owner = _owner_of(target, is_async, bind, [work.owner for work in others])
         self._is_async = is_async
-        self._is_attached = self._is_open = False
+        self._is_attached = self._is_open = self._has_begun = False
         #: Whether the owner may be in another state than before `attach`.
         self._is_owner_changed = False
 
@@ -56,6 +56,7 @@ class Work:
         await self.owner.attach(self.driver, self.abandon)
         self._is_attached = self._is_open = True
         await self.driver.begin()
+        self._has_begun = True
         if self.may_only_read:
             await self.driver.expect_only_reads()
 
@@ -64,6 +65,11 @@ class Work:
         """Whether it is worth asking the database if the branch needs to be prepared."""
         statements = self.driver.statements
         return self.owner.may_only_read and statements is not None and bool(statements.commit_read_only)
+
+    @property
+    def lasting_writes(self) -> str | None:
+        """See `Driver.lasting_writes`."""
+        return self.driver.lasting_writes if self._has_begun else None
 
     async def end_read_only(self) -> Statements:
         """Commits a branch without writes instead of preparing it. Returns the branch's statements."""

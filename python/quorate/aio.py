@@ -5,22 +5,28 @@
         await bank.execute("UPDATE ...")
 
 Those modules document the methods, and define the steps and the exceptions.
+
+From Python 3.11 on, a block raises a cancellation only if nothing has committed. Otherwise it returns, or raises
+`OutcomeUnknownError` or `PartlyCommittedError`, and the task is cancelled at its next `await`. A timeout that ends
+before that `await` has no effect. Likewise, a cancelled `submit` without a key raises `SubmissionUnknownError`.
 """
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import inspect
 import ssl
+import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterable
 from typing import TypeVar
 
 from quorate import _barrier
 from quorate._barrier import Headers
 from quorate._client import Client, OpenTransaction
-from quorate._errors import TransactionError
+from quorate._errors import OutcomeUnknownError, PartlyCommittedError, SubmissionUnknownError, TransactionError
 from quorate._message import LocalMessage, Message
-from quorate._shield import shielded
+from quorate._shield import Shield
 from quorate._steps import Call, Step
 
 __all__ = ["Coordinator", "Transaction", "check_back", "create_table", "handle"]
@@ -40,6 +46,7 @@ class Coordinator:
     async def transaction(
         self, *, timeout: float = 30.0, key: str | None = None, connect_timeout: float | None = None
     ) -> AsyncIterator[Transaction]:
+        shield = Shield()
         transaction = await self._client.begin(timeout, key, connect_timeout)
         calls: list[Coroutine[object, None, object]] = []
         try:
@@ -48,13 +55,15 @@ class Coordinator:
                 if any(inspect.getcoroutinestate(call) == inspect.CORO_CREATED for call in calls):
                     raise TransactionError("a call of enlist(), step() or submit() was not awaited")  # noqa: TRY301
                 await transaction.prepare()
-                await shielded(transaction.commit(), transaction.grace)
+                await shield.run(transaction.commit(), transaction.grace)
             except BaseException as error:
-                await shielded(transaction.fail(error), transaction.grace)
+                await shield.run(transaction.fail(error), transaction.grace)
                 raise
         except BaseException as error:
             await transaction.fail(error)  # a signal may have interrupted the first call
-            raise
+            if transaction.outcome == "aborted" or not shield.postpone(error):
+                raise
+            _raise_unless_committed(transaction.id, transaction.outcome, transaction.partial_failure, error)
 
     @contextlib.asynccontextmanager
     async def message(  # noqa: PLR0913
@@ -67,6 +76,7 @@ class Coordinator:
         check_after: float | None = None,
         timeout: float | None = None,
     ) -> AsyncIterator[Message]:
+        shield = Shield()
         message = LocalMessage(self._client, connection)
         await message.prepare(steps, check, check_after, timeout)
         try:
@@ -74,19 +84,30 @@ class Coordinator:
                 await message.begin(key)
                 yield message.view
                 await message.flush()
-                await shielded(message.commit(), message.grace)
+                await shield.run(message.commit(), message.grace)
             except BaseException as error:
-                await shielded(message.fail(error), message.grace)
+                await shield.run(message.fail(error), message.grace)
                 raise
         except BaseException as error:
             await message.fail(error)  # a signal may have interrupted the first call
-            raise
+            if message.view.outcome == "aborted" or not shield.postpone(error):
+                raise
+            _raise_unless_committed(message.view.id, message.view.outcome, message.partial_failure, error)
 
     async def state(self, transaction: str) -> str:
         return await self._client.state(transaction)
 
     async def submit(self, steps: Iterable[Step], *, key: str | None = None, timeout: float | None = None) -> str:
-        return await self._client.submit(steps, key, timeout)
+        if key is not None:
+            return await self._client.submit(steps, key, timeout)
+        shield, key = Shield(), str(uuid.uuid4())
+        try:
+            return await self._client.submit(steps, key, timeout)
+        except asyncio.CancelledError as error:
+            # A retry after a timeout would get another key, and so start a second saga.
+            if not shield.postpone(error):
+                raise
+            raise SubmissionUnknownError(key, "the submission was cancelled") from error
 
     async def saga_state(self, saga: str | Message, *, wait: float = 0.0) -> str:
         return await self._client.saga_state(str(saga), wait)
@@ -140,3 +161,12 @@ async def handle(connection: object, headers: Headers, work: Callable[[], Awaita
 async def check_back(connection: object, headers: Headers) -> int:
     """See `quorate.barrier.check_back`."""
     return await _barrier.check_back(connection, headers, is_async=True)
+
+
+def _raise_unless_committed(
+    name: str, outcome: str, partial_failure: PartlyCommittedError | None, cancellation: BaseException
+) -> None:
+    if partial_failure:
+        raise partial_failure from cancellation
+    if outcome != "committed":
+        raise OutcomeUnknownError(name, "the commit was cancelled") from cancellation

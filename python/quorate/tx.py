@@ -113,9 +113,9 @@ class Coordinator:
         database that is slow to commit, but at least 10 s and at most 55 s, and then sets `is_pending`. If a program
         has crashed in a block, a retry with the same `key` waits for the first attempt's timeout.
 
-        If a cancellation or an exit interrupts the commit, the block waits about 5 s for the outcome, runs the hooks,
-        and raises the original exception. After an `Exception`, such as that of a time limit, it raises
-        `OutcomeUnknownError` instead, unless the transaction has aborted.
+        If an exit interrupts the commit, the block waits about 5 s for the outcome, runs the hooks, and raises the
+        original exception. After an `Exception`, such as that of a time limit, it raises `OutcomeUnknownError` instead,
+        unless the transaction has aborted. It waits equally long after a cancellation: see `quorate.aio`.
 
         A signal handler can raise its exception inside a driver or an ORM. The block then closes each connection that
         it cannot restore, as do messages and the barrier. Django and SQLAlchemy reconnect, but a session's
@@ -184,7 +184,7 @@ class Coordinator:
         At most one saga with a given `key` runs. It is compensated if it has not succeeded after `timeout` seconds.
 
         If no server responds, this raises `SubmissionUnknownError` with the saga's key. If your program can be
-        cancelled or stopped during the call, choose the key yourself.
+        stopped during the call, choose the key yourself.
         """
         return run(self._client.submit(steps, key, timeout))
 
@@ -201,7 +201,10 @@ class Transaction:
 
     @property
     def outcome(self) -> str:
-        """`open`, `committed`, `aborted` or `unknown`. Read it if a cancellation or an exit has ended the block."""
+        """Read it if a cancellation or an exit has ended the block.
+
+        It is `open`, `committed`, `aborted`, `unknown`, or `partly committed` as `PartlyCommittedError` describes.
+        """
         return self._transaction.outcome
 
     @property

@@ -150,6 +150,7 @@ fn clients_work(kind: Software) -> Result<()> {
     let server = fixture.serve(quorate_command("tx")?)?;
     fixture.run("statements.py", &server, &[])?;
     fixture.run("client.py", &server, &[&fixture.service.to_string()])?;
+    fixture.run("timeouts.py", &server, &[&fixture.service.to_string()])?;
     fixture.run_scenarios(&server)?;
     fixture.run("projects.py", &server, &[])?;
     let text = lists(&server, true, "bank: fsync = off")?;
@@ -167,6 +168,34 @@ fn python_programs_and_the_manuals_examples_work() -> Result<()> {
 #[ignore = "needs databases, MySQL; slow"]
 fn python_programs_work_with_mysql() -> Result<()> {
     clients_work(Software::MySql)
+}
+
+fn lasting_writes_are_reported(kind: Software) -> Result<()> {
+    let (fixture, port) = (Fixture::start(kind)?, free_port());
+    let _pooler = PgBouncer::start(&fixture.postgres, port)?;
+    let (service, pooler) = (fixture.service.to_string(), port.to_string());
+    fixture.shop.run_sql("CREATE DATABASE archive")?;
+    // A server looks for non-transactional tables only in its own database.
+    for table in ["archive.log", "shop.log"] {
+        fixture.shop.run_sql(&format!("CREATE TABLE {table} (id INT) ENGINE = MyISAM"))?;
+        let server = fixture.serve(quorate_command("tx")?)?;
+        for driver in ["psycopg", "psycopg2"] {
+            fixture.run("lasting_writes.py", &server, &[&service, &pooler, driver, table])?;
+        }
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs databases"]
+fn python_reports_work_that_a_rollback_leaves() -> Result<()> {
+    lasting_writes_are_reported(Software::MariaDb)
+}
+
+#[test]
+#[ignore = "needs databases, MySQL; slow"]
+fn python_reports_work_that_a_rollback_leaves_in_mysql() -> Result<()> {
+    lasting_writes_are_reported(Software::MySql)
 }
 
 #[test]
