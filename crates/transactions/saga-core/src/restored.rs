@@ -2,13 +2,15 @@
 //!
 //! The saga may have gone on after the backup: any later call may have been made, and it may have
 //! committed or been compensated. Nothing in the record shows which, so no server decides.
+//! A resumed saga asks its services: it repeats its tries, and a barrier refuses the try of a step
+//! that was cancelled.
 
-use crate::{Refusal, Saga, SagaPhase};
+use crate::{Refusal, Saga, SagaPhase, StepRequest};
 
 /// What becomes of a suspended saga.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RestoredDecision {
-    /// It continues where the backup has it.
+    /// It repeats the tries that have succeeded, and then continues. A refusal compensates it.
     Resume,
     /// It commits, although the backup has it waiting for its caller.
     Commit,
@@ -54,10 +56,31 @@ impl Saga {
                 if matches!(saga.progress.phase, SagaPhase::Trying(_)) {
                     let deadline_ms = now_ms.saturating_add(RESUMED_TIMEOUT_MS);
                     saga.progress.deadline_ms = saga.progress.deadline_ms.max(deadline_ms);
+                    saga.rewind_tries();
                 }
             }
         }
         Ok(Some(saga))
+    }
+
+    /// Whether it can be compensated, and a repeated try would reveal that. DTM's barrier answers
+    /// an action after its compensation with success.
+    pub(crate) fn repeats_tries_on_resume(&self) -> bool {
+        !self.progress.rules.is_irrevocable && self.progress.dtm.is_none()
+    }
+
+    fn rewind_tries(&mut self) {
+        if !self.repeats_tries_on_resume() {
+            return;
+        }
+        for step in &mut self.steps {
+            if self.progress.skipped.contains(&step.name) {
+                // The operator has done its work, of which no barrier has a row.
+                step.attempt = StepRequest::default();
+            }
+        }
+        self.progress.repeatable_tries = 0;
+        self.progress.phase = SagaPhase::Trying(0);
     }
 
     /// Why its state forbids this decision, if it does.
@@ -72,6 +95,22 @@ impl Saga {
                 "the backup does not show whether its caller has committed: compensate it, or \
                  commit it with `quorate tx resolve`",
             ),
+            (Resume, SagaPhase::Trying(_))
+                if self.is_abortable() && self.progress.dtm.is_some() =>
+            {
+                Some(
+                    "DTM's barrier does not reveal whether it was compensated after the backup: \
+                     compensate or discard it",
+                )
+            }
+            (Resume, SagaPhase::Trying(succeeded))
+                if self.is_abortable() && self.progress.repeatable_tries < *succeeded =>
+            {
+                Some(
+                    "an earlier release has stored it without the tries to repeat: compensate or \
+                     discard it",
+                )
+            }
             (Commit, _) if !self.awaits_caller() => {
                 Some("it does not wait for its caller: resume it instead")
             }

@@ -31,14 +31,18 @@ pub struct SagaProgress {
     pub deadline_ms: u64,
     /// The phase.
     pub phase: SagaPhase,
+    /// How many succeeded tries are stored whole, so that they can be repeated after a restore.
+    /// Release 1.2 drops this field, and the bodies and headers of the tries that it completes.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) repeatable_tries: usize,
     /// For display only: the steps that have left the list. Release 1.0 drops this field.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) finished: Vec<StepStatus>,
-    /// Likewise, the steps whose try an operator has skipped.
+    /// The steps whose try an operator has skipped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) skipped: Vec<String>,
-    /// Likewise, the caller's idempotency key, of which the name has only a hash. Release 1.1 drops
-    /// this field.
+    /// For display only: the caller's idempotency key, of which the name has only a hash. Release
+    /// 1.1 drops this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
     /// Whether it was resumed after a restore, so that any of its tries may have been sent.
@@ -117,6 +121,7 @@ impl Saga {
             id: id.to_owned(),
             deadline_ms,
             phase,
+            repeatable_tries: 0,
             finished: Vec::new(),
             skipped: Vec::new(),
             key: None,
@@ -277,7 +282,12 @@ impl Saga {
         let SagaPhase::Trying(count) = self.progress.phase else { return };
         let at = self.steps.iter().position(|step| step.name == name).filter(|at| *at >= count);
         let Some(step) = at.and_then(|at| self.steps.remove(at)) else { return };
-        self.steps.insert(count, step.to_stored());
+        if self.repeats_tries_on_resume() {
+            self.steps.insert(count, TccStep { try_retries: None, failure: None, ..step });
+            self.progress.repeatable_tries += 1;
+        } else {
+            self.steps.insert(count, step.to_stored());
+        }
         self.set_succeeded_tries(count + 1);
     }
 
@@ -325,4 +335,9 @@ impl Saga {
             self.progress.finished.push(StepStatus::new(name, state));
         }
     }
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn is_zero(count: &usize) -> bool {
+    *count == 0
 }

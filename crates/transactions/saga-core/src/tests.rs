@@ -118,12 +118,65 @@ fn a_decision_on_a_restored_saga_respects_what_the_backup_shows() {
     };
     let mut saga = submitted("saga", &json!({})).saga().clone();
     assert!(saga.after_decision(Discard, 0).is_err(), "it is not suspended");
-    assert_eq!(allowed(&saga), [true, false, true, true]);
+    assert_eq!(allowed(&saga), [false, false, true, true]);
+    let of_release_1_2 = r#"{"saga":{"id":"saga-1","deadline_ms":7,"phase":{"trying":1}},"steps":[
+        {"name":"a","try":{"url":"http://a/"}},{"name":"b","try":{"url":"http://b/","body":1}}]}"#;
+    assert_eq!(allowed(&serde_json::from_str(of_release_1_2).unwrap()), [false, false, true, true]);
     assert_eq!(allowed(submitted("msg", &json!({})).saga()), [true, false, false, true]);
     saga.progress.phase = SagaPhase::Confirming;
     assert_eq!(allowed(&saga), [true, false, false, true]);
     saga.progress.phase = SagaPhase::Open;
     assert_eq!(allowed(&saga), [false, true, true, true]);
+}
+
+/// Drives a saga until it ends or a call fails, and returns its calls with their URLs and bodies.
+fn drive(saga: &mut Saga, respond: impl Fn(&str) -> CallOutcome) -> Vec<String> {
+    let (mut driver, mut calls) = (SagaDriver::new(saga.clone()), Vec::new());
+    loop {
+        match driver.poll(0) {
+            SagaCommand::Save => {}
+            SagaCommand::Finish | SagaCommand::Wait(_) => break,
+            SagaCommand::Call(call) => {
+                let request = driver.saga().step(&call.step).unwrap().request(call.action).unwrap();
+                let line = format!("{} {}", request.url, request.body());
+                driver.respond(0, &call, &respond(&line));
+                calls.push(line);
+            }
+        }
+    }
+    *saga = serde_json::from_slice(&serde_json::to_vec(driver.saga()).unwrap()).unwrap();
+    calls
+}
+
+#[test]
+fn a_resumed_saga_repeats_its_tries_except_the_skipped_ones() {
+    let steps = r#"[
+        {"name":"pay","try":{"url":"pay?to=7","body":5},"cancel":{"url":"refund"}},
+        {"name":"pack","try":{"url":"pack"}},
+        {"name":"ship","try":{"url":"ship"}}]"#;
+    let mut saga = Saga::new("s", SagaPhase::Trying(0), 9, serde_json::from_str(steps).unwrap());
+    let only_pay_works = |line: &str| match line {
+        "pay?to=7 5" => CallOutcome::Succeeded,
+        _ => CallOutcome::Failed("503".to_owned()),
+    };
+    drive(&mut saga, only_pay_works);
+    saga.apply_step_action("pack", StuckStepAction::Skip, 0).unwrap();
+    let resumed = |saga: &Saga| {
+        let suspended = Saga { is_suspended: true, ..saga.clone() };
+        suspended.after_decision(crate::RestoredDecision::Resume, 0).unwrap().unwrap()
+    };
+    // The second round resumes a saga that was resumed before.
+    for _ in 0..2 {
+        saga = resumed(&saga);
+        assert_eq!(drive(&mut saga, only_pay_works), ["pay?to=7 5", "ship null"]);
+    }
+    let was_refunded = |line: &str| match line {
+        "pay?to=7 5" => CallOutcome::Refused("409".to_owned()),
+        _ => CallOutcome::Succeeded,
+    };
+    saga = resumed(&saga);
+    assert_eq!(drive(&mut saga, was_refunded), ["pay?to=7 5", "refund null"]);
+    assert_eq!(saga.abort_reason(), Some("pay: 409"));
 }
 
 #[test]

@@ -171,9 +171,9 @@ const GIVE_UP: &str = "The servers never send these calls, so you must do their 
 const SKIP: &str = "These sagas can commit without the calls, so you must do their work manually.";
 const ABORT: &str = "These sagas cancel their steps, and never commit.";
 const RESUME: &str = "\
-Calls from after the backup are sent again. A service without a barrier does their work twice.
-If a saga was compensated after the backup, it may run its remaining steps and commit although
-others are undone. Resume only the sagas that your services have not cancelled.";
+Each saga sends its completed tries again, and is compensated if a service refuses one.
+Confirm that all their services use a barrier, and still have its rows from the time when these
+sagas began. A service without those rows does their work twice.";
 const COMPENSATE: &str = "\
 Every step is cancelled, even in a saga that has committed after the backup, and whose caller was
 told so. A service without a barrier also undoes work that it never did, or undoes it twice.";

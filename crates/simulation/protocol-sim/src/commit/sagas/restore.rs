@@ -1,6 +1,5 @@
 //! A restore of the store, after which an operator resumes or compensates the saga.
 
-use super::services::ServiceState;
 use super::world::{SagaEvent, SagaProcess, SagaWorld};
 use saga_core::{RestoredDecision, Saga, SagaPhase, SagaRecord};
 use std::time::Duration;
@@ -16,7 +15,7 @@ impl SagaWorld {
         Some(Saga { is_suspended: true, ..saga.clone() })
     }
 
-    /// The operator decides at random, unless the warning of `tx resume` applies.
+    /// The operator decides at random, and takes the other decision if one is refused.
     pub(super) fn restore(&mut self, backup: &Saga) {
         self.kill(SagaProcess::Caller);
         for server in &mut self.servers {
@@ -28,10 +27,9 @@ impl SagaWorld {
 
         let mut decision =
             *self.rng.pick(&[RestoredDecision::Resume, RestoredDecision::Compensate]);
-        if self.is_unsafe_to_resume(backup) {
+        if backup.objection_to(RestoredDecision::Resume).is_some() {
             decision = RestoredDecision::Compensate;
-        }
-        if backup.objection_to(decision).is_some() {
+        } else if backup.objection_to(decision).is_some() {
             decision = RestoredDecision::Resume;
         }
         self.trace.record_detail(self.now, || format!("restore {backup:?}, and {decision:?}"));
@@ -41,13 +39,6 @@ impl SagaWorld {
         for server in 0..self.servers.len() {
             self.schedule(Duration::ZERO, SagaEvent::Scan { server });
         }
-    }
-
-    /// A concurrent saga cancels its steps in any order. If it has cancelled only steps that the
-    /// backup shows as done, no service refuses the remaining tries, and no call can reveal that.
-    fn is_unsafe_to_resume(&self, backup: &Saga) -> bool {
-        backup.progress.rules.is_concurrent
-            && self.services.iter().any(|service| service.state == ServiceState::Cancelled)
     }
 }
 

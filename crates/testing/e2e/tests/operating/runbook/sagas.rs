@@ -13,11 +13,11 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::thread;
 
-/// An ensemble, a transaction server, and a service without a barrier.
-struct Bank {
-    ensemble: Ensemble,
-    server: TxServer,
-    url: String,
+/// An ensemble, a transaction server, and a service that refuses a try after its cancel.
+pub(super) struct Bank {
+    pub(super) ensemble: Ensemble,
+    pub(super) server: TxServer,
+    pub(super) url: String,
     service: Arc<Mutex<ServiceState>>,
 }
 
@@ -31,7 +31,16 @@ struct ServiceState {
 
 impl Bank {
     fn start(broken: &[&'static str]) -> Result<Bank> {
-        let ensemble = running_site(&ServerKind::QUORATE, &[1, 2, 3], &[])?;
+        Bank::start_with(&ServerKind::QUORATE, "", broken)
+    }
+
+    /// `databases` is the text of the databases file.
+    pub(super) fn start_with(
+        kind: &ServerKind,
+        databases: &str,
+        broken: &[&'static str],
+    ) -> Result<Bank> {
+        let ensemble = running_site(kind, &[1, 2, 3], &[])?;
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let url = format!("http://{}", listener.local_addr()?);
         let state = ServiceState { broken: broken.to_vec(), calls: Vec::new() };
@@ -41,23 +50,24 @@ impl Bank {
             listener.incoming().flatten().for_each(|it| drop(serve(&it, &shared)))
         });
         let hosts = running_hosts(&ensemble);
-        let server = TxServer::start(quorate_command("tx")?, &hosts, "", &["--allow", &url])?;
+        let server =
+            TxServer::start(quorate_command("tx")?, &hosts, databases, &["--allow", &url])?;
         Ok(Bank { ensemble, server, url, service })
     }
 
-    fn repair(&self) {
+    pub(super) fn repair(&self) {
         self.service.lock().expect("no thread panics").broken.clear();
     }
 
     /// The paths that were called for one transfer since the last use.
-    fn take_calls(&self, key: &str) -> String {
+    pub(super) fn take_calls(&self, key: &str) -> String {
         let calls = &mut self.service.lock().expect("no thread panics").calls;
         let suffix = format!(" {key:?}");
         let own = calls.extract_if(.., |call| call.ends_with(&suffix));
         Vec::from_iter(own.map(|call| call.replace(&suffix, ""))).join(" ")
     }
 
-    fn post(&self, path: &str, body: &Value) -> Result<Value> {
+    pub(super) fn post(&self, path: &str, body: &Value) -> Result<Value> {
         let (mut stream, body) = (TcpStream::connect(&self.server.address)?, body.to_string());
         let head = format!("POST {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close");
         write!(stream, "{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len())?;
@@ -67,7 +77,7 @@ impl Bank {
     }
 
     /// Submits a saga with three steps, and returns its id.
-    fn transfer(&self, key: &str) -> Result<String> {
+    pub(super) fn transfer(&self, key: &str) -> Result<String> {
         let call = |path: &str| json!({ "url": format!("{}/{path}", self.url), "body": key });
         let step =
             |name| json!({ "name": name, "try": call(name), "cancel": call(&format!("un{name}")) });
@@ -87,7 +97,7 @@ impl Bank {
         Ok(found.1)
     }
 
-    fn wait_for_list(&self, part: &str, count: usize) -> Result<()> {
+    pub(super) fn wait_for_list(&self, part: &str, count: usize) -> Result<()> {
         wait_until(&format!("the list has {part:?} {count} times"), || {
             let (_, text) = self.tx(&["list"])?;
             ensure!(text.matches(part).count() == count, "{text}");
@@ -106,11 +116,15 @@ fn serve(mut stream: &TcpStream, service: &Mutex<ServiceState>) -> Result<()> {
     reader.read_exact(&mut body)?;
     let path = head.split(' ').nth(1).context("no path")?.trim_start_matches('/');
     let mut service = service.lock().expect("no thread panics");
-    let mut status = 503;
-    if !service.broken.contains(&path) {
-        service.calls.push(format!("{path} {}", String::from_utf8(body)?));
-        status = 200;
-    }
+    let call = format!("{path} {}", String::from_utf8(body)?);
+    let status = if service.broken.contains(&path) {
+        503
+    } else if service.calls.contains(&format!("un{call}")) {
+        409
+    } else {
+        service.calls.push(call);
+        200
+    };
     Ok(write!(stream, "HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: 0\r\n\r\n")?)
 }
 
@@ -138,7 +152,7 @@ fn a_restore_suspends_unfinished_sagas_until_an_operator_decides() -> Result<()>
     bank.expect(&["compensate"], 1, "3 suspended sagas to compensate")?;
 
     for (id, (key, warning, calls)) in ids.iter().zip([
-        ("resume", "does their work twice", "debit credit notify"),
+        ("resume", "still have its rows", "debit debit credit notify"),
         ("compensate", "undoes it twice", "debit unnotify uncredit undebit"),
         ("discard", "is done twice", "debit"),
     ]) {
@@ -167,8 +181,36 @@ fn a_running_ensemble_gets_back_only_the_sagas_that_it_has_lost() -> Result<()> 
     bank.server.restart()?;
     bank.expect(&["resume", "--yes"], 0, "1 changed")?;
     bank.wait_for_list("saga-", 0)?;
-    assert_eq!(bank.take_calls("order"), "debit credit notify");
+    assert_eq!(bank.take_calls("order"), "debit debit credit notify");
     Ok(())
+}
+
+#[test]
+fn a_resumed_saga_does_not_ship_what_was_refunded_after_the_backup() -> Result<()> {
+    let mut bank = Bank::start(&["ship"])?;
+    let call = |path: &str| json!({ "url": format!("{}/{path}", bank.url), "body": "order" });
+    let pay = json!({ "name": "pay", "try": call("pay"), "cancel": call("unpay") });
+    let steps = [pay, json!({ "name": "ship", "try": call("ship") })];
+    let saga = bank.post("/v1/sagas", &json!({ "steps": steps }))?;
+    let id = saga["id"].as_str().context("no id")?;
+    let steps = [json!({ "action": format!("{}/ship", bank.url) })];
+    let dtm = json!({ "gid": "g", "trans_type": "saga", "steps": steps, "payloads": ["1"] });
+    bank.post("/api/dtmsvr/submit", &dtm)?;
+    bank.wait_for_list("is stuck", 2)?;
+    let file = back_up(&bank.ensemble, "backup")?;
+    bank.expect(&["abort", id], 0, "")?;
+    bank.wait_for_list(id, 0)?;
+
+    bank.server.process.kill()?;
+    kill_all(&mut bank.ensemble)?;
+    restore_all(&mut bank.ensemble, &file, &["--no-wait"])?;
+    bank.repair();
+    bank.server.restart()?;
+    bank.expect(&["resume", id, "--yes"], 0, "1 changed")?;
+    bank.wait_for_list(id, 0)?;
+    assert_eq!(bank.take_calls("order"), "pay unpay unpay");
+    bank.expect(&["show", id], 0, "reason: pay: 409")?;
+    bank.expect(&["resume", "g", "--yes"], 1, "1 left alone: DTM's barrier").map(drop)
 }
 
 #[test]
