@@ -35,6 +35,7 @@ mod source;
 mod target;
 #[cfg(test)]
 mod tests;
+mod transactions;
 
 pub use deprecated::*;
 pub use history::PointInTimeReader;

@@ -315,7 +315,7 @@ fn tx_commands_report_only_what_they_have_verified() -> Result<()> {
         quorate_command("shell")?.args(["-server", &ensemble, "get", "/quorate/tx"]).output()?;
     let domain = String::from_utf8(domain.stdout)?;
     for (domain, id, text) in [
-        (domain.lines().next().context("no domain")?, "99-1", "the ensemble has never seen it"),
+        (domain.lines().next().context("no domain")?, "99-1", "may have lost its outcome"),
         ("aaaaaaaa", "aaaaaaaa/99-1", "from before a reset"),
     ] {
         let change = "BEGIN; UPDATE accounts SET balance = 0";

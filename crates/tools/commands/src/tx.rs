@@ -104,6 +104,8 @@ enum Command {
         how: ManualResolution,
         #[command(flatten)]
         place: TxConnectOptions,
+        #[command(flatten)]
+        services: ServicePolicyFlags,
     },
     /// Abort an open transaction or running sagas, which undoes their work
     Abort {
@@ -124,7 +126,7 @@ enum Command {
     GiveUp(StuckStepArguments),
     /// Let a saga commit without a step whose try is stuck, after you have done its work manually
     Skip(StuckStepArguments),
-    /// Continue sagas that a restore has suspended
+    /// Repeat the completed tries of sagas that a restore has suspended, and continue them
     Resume(RestoredArguments),
     /// Cancel all steps of sagas that a restore has suspended
     Compensate(RestoredArguments),
@@ -262,7 +264,7 @@ impl Command {
             return watch::run(place, every, &mut std::io::stdout()).await;
         }
         let mut policy = ServiceCallPolicy::default();
-        if let Command::Recover { services, .. } = self {
+        if let Command::Recover { services, .. } | Command::Resolve { services, .. } = self {
             policy = services.policy()?;
         }
         let tool = self.place().operator_tool("quorate tx", policy).await?;

@@ -149,7 +149,8 @@ fn print_survivor(survivor: &SurvivorData) {
     for root in survivor.transaction_roots() {
         let root = escape_unprintable(&root);
         println!(
-            "A transaction in {root} is rolled back if its commit record is among the lost writes."
+            "The lost writes may include commits in {root}. Its sagas are suspended, and prepared \
+             branches without a record wait for you: run `quorate tx list` afterwards."
         );
     }
     println!("Other members that return with their old data are refused.");

@@ -4,6 +4,8 @@
 //! |---|---|
 //! | `ROOT` | the domain of all branch names |
 //! | `ROOT/live/c-N` | ephemeral: the process with epoch N may record commits |
+//! | `ROOT/leases/N` | the first number of epoch N; its version counts heartbeats: see `continuity` |
+//! | `ROOT/lost` | the epochs whose records may be missing |
 //! | `ROOT/log/N/M` | the outcome of transaction N-M |
 //! | `ROOT/outcomes/N` | the outcomes of epoch N after their records are deleted: see `marks` |
 //! | `ROOT/reports/N-M` | a report for the operator about transaction N-M |
@@ -155,16 +157,19 @@ impl CommitStore {
         let read = async {
             self.sync_by_write(&lease.client).await?;
             let record = self.read_record(&lease.client, id).await?.map(|record| record.outcome);
-            Ok::<_, Refusal>((self.retained_outcome(&lease.client, id).await?, record))
+            let mark = self.retained_outcome(&lease.client, id).await?;
+            let is_lost = self.lost_epochs(&lease.client).await?.contains(id.epoch);
+            Ok::<_, Refusal>(match (mark, record) {
+                // The record may be among the lost writes, so only an operator can decide.
+                (None, None) if is_lost && recorded_in.is_some() => ManagerInput::NotRecorded,
+                (None | Some(RetainedOutcome::Aborted), None) => ManagerInput::Absent,
+                (None | Some(RetainedOutcome::Aborted), Some(outcome)) => {
+                    ManagerInput::Found(outcome)
+                }
+                (Some(_), _) => ManagerInput::Found(Outcome::Commit),
+            })
         };
-        match read.await {
-            Ok((None | Some(RetainedOutcome::Aborted), None)) => ManagerInput::Absent,
-            Ok((None | Some(RetainedOutcome::Aborted), Some(outcome))) => {
-                ManagerInput::Found(outcome)
-            }
-            Ok((Some(_), _)) => ManagerInput::Found(Outcome::Commit),
-            Err(_) => ManagerInput::NotRecorded,
-        }
+        read.await.unwrap_or(ManagerInput::NotRecorded)
     }
 
     /// The record of a transaction, if it has one.

@@ -3,7 +3,7 @@
 use crate::branch_errors::LastBranchErrors;
 use crate::commit_store::CommitStore;
 use crate::lease::CoordinatorLease;
-use crate::marks::OutcomeRetention;
+use crate::marks::{MARKS_PER_BLOCK, OutcomeRetention};
 use crate::recover::{self, SweepState};
 use crate::slot::DynResource;
 use crate::writer::QueuedWrite;
@@ -113,8 +113,7 @@ impl Coordinator {
     pub fn with(builder: Builder) -> CoordinatorBuilder {
         let root = DEFAULT_ROOT.to_owned();
         let label = format!("process {}", std::process::id());
-        let (sweep_every, retention) =
-            (Some(SWEEP_EVERY), OutcomeRetention { time: DEFAULT_RETENTION, is_complete: false });
+        let (sweep_every, retention) = (Some(SWEEP_EVERY), OutcomeRetention::default());
         let (resources, protection) = (Vec::new(), None);
         CoordinatorBuilder {
             builder,
@@ -252,9 +251,18 @@ impl CoordinatorBuilder {
 
     /// The minimum time for which the ensemble retains the outcomes of this process's transactions,
     /// so that [`Coordinator::status`] can report them. Each outcome takes half a byte. The default
-    /// is one hour; zero disables retention. Sweeps delete expired outcomes.
+    /// is one hour; zero disables retention. See also [`CoordinatorBuilder::old_outcomes`].
     pub fn keep_outcomes(mut self, time: Duration) -> CoordinatorBuilder {
         self.retention.time = time;
+        self
+    }
+
+    /// About how many outcomes stay beyond [`CoordinatorBuilder::keep_outcomes`], before this
+    /// process's sweeps delete the oldest. The number applies to this process, and also to all
+    /// processes that have ended, each of which counts as at least 8,192. The default is 8,388,608,
+    /// which take 4 MiB.
+    pub fn old_outcomes(mut self, count: u64) -> CoordinatorBuilder {
+        self.retention.old_blocks = count.div_ceil(MARKS_PER_BLOCK);
         self
     }
 
@@ -366,7 +374,6 @@ const DEFAULT_ROOT: &str = "/quorate/tx";
 /// The session timeout, after which other processes finish the transactions of a failed process.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 const SWEEP_EVERY: Duration = Duration::from_secs(10);
-const DEFAULT_RETENTION: Duration = Duration::from_secs(3_600);
 const START_MAX: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 const POLL_MAX: Duration = Duration::from_millis(500);

@@ -14,9 +14,17 @@ use std::time::Duration;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OutcomeRetention {
     pub(crate) time: Duration,
+    /// How many blocks of marks stay after that time.
+    pub(crate) old_blocks: u64,
     /// Whether every commit is recorded. If so, then once the process has ended, a transaction
     /// without a mark has aborted.
     pub(crate) is_complete: bool,
+}
+
+impl Default for OutcomeRetention {
+    fn default() -> OutcomeRetention {
+        OutcomeRetention { time: Duration::from_hours(1), old_blocks: 2_048, is_complete: false }
+    }
 }
 
 impl OutcomeRetention {
@@ -102,6 +110,11 @@ impl RetentionHeader {
             is_complete: field("complete=")? == 1,
             ended_ms: field("ended_ms=")?,
         })
+    }
+
+    /// Whether its process has ended, and the promised time has passed since.
+    pub(crate) fn is_due(&self, now_ms: u64) -> bool {
+        self.ended_ms != 0 && self.ended_ms.saturating_add(self.keep_ms) <= now_ms
     }
 
     /// Whether this transaction number is in the range that the process can have used. `blocks`

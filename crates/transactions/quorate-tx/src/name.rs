@@ -5,6 +5,7 @@
 //! identifies an ensemble. A database may also hold prepared transactions of other ensembles and
 //! other software, and this crate never touches those.
 
+use crate::continuity::LeaseClaim;
 use atomic_commit::manager::BranchIndex;
 use atomic_commit::sweep::GlobalTransactionId;
 use std::fmt;
@@ -18,8 +19,9 @@ pub struct BranchName {
     pub id: GlobalTransactionId,
     /// The index of the branch in the transaction.
     pub branch: BranchIndex,
-    /// Always 0, except in names from earlier releases, where it is the id of the connection that
-    /// prepared the branch.
+    /// Encodes the last heartbeat of the transaction's process, which reveals an ensemble that has
+    /// gone back to an earlier state. In names from earlier releases it is 0, or the id of the
+    /// connection that prepared the branch.
     pub holder: u32,
 }
 
@@ -61,6 +63,15 @@ impl fmt::Debug for Domain {
 }
 
 impl BranchName {
+    pub(crate) fn new(domain: Domain, claim: LeaseClaim, branch: BranchIndex) -> BranchName {
+        let holder = claim.heartbeat.map_or(0, |count| FIRST_HEARTBEAT.saturating_add(count));
+        BranchName { domain, id: claim.id, branch, holder }
+    }
+
+    pub(crate) fn claim(&self) -> LeaseClaim {
+        LeaseClaim { id: self.id, heartbeat: self.holder.checked_sub(FIRST_HEARTBEAT) }
+    }
+
     /// The prefix of the name that all branches of the transaction share.
     #[must_use]
     pub fn transaction_prefix(&self) -> String {
@@ -124,6 +135,8 @@ pub(crate) fn parse_number(text: &str) -> Option<u64> {
 }
 
 const PREFIX: &str = "quorate/";
+/// The `holder` of heartbeat 0. It lies above the connection ids of earlier releases.
+const FIRST_HEARTBEAT: u32 = 4_000_000_000;
 /// Five bits per character. Letters and digits that look alike are omitted.
 const DOMAIN_ALPHABET: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
 

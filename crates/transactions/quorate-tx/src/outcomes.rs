@@ -1,16 +1,13 @@
-//! Reads and expires the outcomes that the ensemble retains. `marks` defines their format.
+//! Reads the outcomes that the ensemble retains. `marks` defines their format.
 
 use crate::Error;
 use crate::commit_store::CommitStore;
-use crate::coordinator::{Coordinator, CoordinatorState};
-use crate::lease::CoordinatorLease;
-use crate::marks::{MARKS_PER_BLOCK, RetainedOutcome, RetentionHeader};
+use crate::coordinator::Coordinator;
+use crate::marks::{MARKS_PER_BLOCK, OutcomeRetention, RetainedOutcome, RetentionHeader};
 use atomic_commit::Outcome;
 use atomic_commit::sweep::GlobalTransactionId;
-use quorate_client::{Client, Error as Refusal, Transaction, if_there};
-use std::collections::BTreeMap;
+use quorate_client::{Client, Error as Refusal, Transaction, ZnodeMode, if_there};
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
 
 /// The status of a transaction, which any process can read from the ensemble.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +20,7 @@ pub enum TransactionStatus {
     Committed,
     /// The transaction will never commit.
     Aborted,
-    /// The ensemble has never seen the transaction, or its outcome has expired.
+    /// The ensemble has never seen the transaction, or its outcome has expired or was lost.
     NotKnown,
 }
 
@@ -95,21 +92,13 @@ impl Coordinator {
             return Ok(TransactionStatus::InProgress(String::from_utf8_lossy(&label).into_owned()));
         }
         // The transaction has ended without a trace. That proves an abort only if its process has
-        // marked every commit.
-        Ok(if marks_every_commit {
+        // marked every commit, and the ensemble has all those marks.
+        Ok(if marks_every_commit && !store.lost_epochs(client).await?.contains(id.epoch) {
             TransactionStatus::Aborted
         } else {
             TransactionStatus::NotKnown
         })
     }
-}
-
-/// The schedule on which a process checks for expired outcomes.
-#[derive(Debug, Default)]
-pub(crate) struct ExpirySchedule {
-    last: Option<Instant>,
-    /// The ensemble's time at which the outcomes of an ended epoch expire.
-    due: BTreeMap<u64, u64>,
 }
 
 impl CommitStore {
@@ -129,117 +118,40 @@ impl CommitStore {
         let block = if_there(client.get(&self.block_path(id)).await)?;
         Ok(block.and_then(|(block, _)| RetainedOutcome::read_from_block(&block, id.number)))
     }
-}
 
-impl CoordinatorState {
-    /// Deletes expired outcomes: the oldest ones of this process, and those of processes that have
-    /// ended.
-    pub(crate) async fn expire_outcomes(
+    /// Stores an operator's decision on a transaction of a lost epoch as a mark. Keys, messages and
+    /// the branches that appear later need it after its record is deleted.
+    pub(crate) async fn retain_decision(
         &self,
-        lease: &CoordinatorLease,
-        expiry: &mut ExpirySchedule,
-    ) -> Result<(), Error> {
-        let (store, client) = (&self.store, &lease.client);
-        let every = (store.retention.time / 4).min(EXPIRE_EVERY);
-        if expiry.last.is_some_and(|last| last.elapsed() < every) {
-            return Ok(());
-        }
-        expiry.last = Some(Instant::now());
-        let now = store.sync_by_write(client).await?;
-        let epochs = numeric_children(client, &format!("{}/outcomes", store.root)).await?;
-        let living = store.live_process_labels(client).await?;
-        expiry.due.retain(|epoch, _| epochs.binary_search(epoch).is_ok());
-        for epoch in epochs {
-            let path = store.outcomes_path(epoch);
-            let result = if epoch == lease.epoch {
-                self.expire_own_outcomes(lease, &path, now).await
-            } else if !living.contains_key(&epoch)
-                && expiry.due.get(&epoch).is_none_or(|due| *due <= now)
-            {
-                expire_ended_epoch(client, &path, now)
-                    .await
-                    .map(|due| _ = expiry.due.insert(epoch, due))
-            } else {
-                continue;
-            };
-            match result {
-                // These errors mean that another process is expiring the same outcomes.
-                Ok(()) | Err(Refusal::NoNode | Refusal::BadVersion | Refusal::NotEmpty) => {}
-                Err(error) => return Err(error.into()),
-            }
-        }
-        Ok(())
-    }
-
-    async fn expire_own_outcomes(
-        &self,
-        lease: &CoordinatorLease,
-        path: &str,
-        now: u64,
+        client: &Client,
+        id: GlobalTransactionId,
+        outcome: Outcome,
     ) -> Result<(), Refusal> {
-        let client = &lease.client;
-        let Some(mut header) = RetentionHeader::parse(&client.get(path).await?.0) else {
-            return Ok(());
+        let (header_path, block_path) = (self.outcomes_path(id.epoch), self.block_path(id));
+        let mut request = Transaction::new();
+        if client.exists(&header_path).await?.is_none() {
+            let header = RetentionHeader::new(id.number, OutcomeRetention::default());
+            request = request.create(&header_path, header.to_string(), ZnodeMode::Persistent);
+        }
+        let (marks, stat) = if_there(client.get(&block_path).await)?.unzip();
+        let mut marks: Vec<u8> = marks.unwrap_or_default().into();
+        let mark = match outcome {
+            Outcome::Commit => RetainedOutcome::Committed,
+            Outcome::Abort => RetainedOutcome::Aborted,
         };
-        let oldest = {
-            let in_flight = self.in_progress();
-            let mut own = in_flight.range(GlobalTransactionId { epoch: lease.epoch, number: 0 }..);
-            own.next().map_or(lease.next_number.load(Ordering::Relaxed), |(id, _)| id.number)
+        mark.write_to_block(&mut marks, id.number);
+        request = match stat {
+            Some(stat) => request.set(&block_path, marks, Some(stat.version)),
+            None => request.create(&block_path, marks, ZnodeMode::Persistent),
         };
-        for block in header.low / MARKS_PER_BLOCK..oldest / MARKS_PER_BLOCK {
-            let node = format!("{path}/{block}");
-            let Some(stat) = client.exists(&node).await? else { continue };
-            if stat.mtime.cast_unsigned().saturating_add(header.keep_ms) > now {
-                break;
-            }
-            header.low = header.low.max((block + 1) * MARKS_PER_BLOCK);
-            let expire = Transaction::new().set(path, header.to_string(), None).delete(&node, None);
-            client.multi(expire).await?;
-        }
-        Ok(())
+        client.multi(request).await.map(drop)
     }
-}
-
-/// Starts the retention period of an ended epoch, or deletes the epoch once that period is over.
-/// Returns the end of the period.
-async fn expire_ended_epoch(client: &Client, path: &str, now: u64) -> Result<u64, Refusal> {
-    let (data, stat) = client.get(path).await?;
-    let Some(mut header) = RetentionHeader::parse(&data) else { return Ok(u64::MAX) };
-    let is_useless = !header.is_complete && stat.num_children == 0;
-    if header.ended_ms == 0 && !is_useless {
-        header.ended_ms = now;
-        client.set(path, header.to_string(), Some(stat.version)).await?;
-    }
-    let due = header.ended_ms.saturating_add(header.keep_ms);
-    if due <= now || is_useless {
-        // Clear `is_complete` before deleting blocks. Otherwise readers would interpret the missing
-        // marks of a deleted block as aborts.
-        header.is_complete = false;
-        client.set(path, header.to_string(), None).await?;
-        // A busy process can have too many blocks to list in one response. Block numbers are
-        // consecutive, so the excess blocks are deleted without listing them.
-        let unlisted = u64::try_from(stat.num_children - LISTED_MAX).unwrap_or(0);
-        let first = header.low / MARKS_PER_BLOCK;
-        for block in first..first + unlisted {
-            header.low = (block + 1) * MARKS_PER_BLOCK;
-            client.set(path, header.to_string(), None).await?;
-            if_there(client.delete(&format!("{path}/{block}"), None).await)?;
-        }
-        for block in numeric_children(client, path).await? {
-            if_there(client.delete(&format!("{path}/{block}"), None).await)?;
-        }
-        client.delete(path, None).await?;
-    }
-    Ok(due)
 }
 
 /// The numeric children of a znode, sorted.
-async fn numeric_children(client: &Client, path: &str) -> Result<Vec<u64>, Refusal> {
+pub(crate) async fn numeric_children(client: &Client, path: &str) -> Result<Vec<u64>, Refusal> {
     let names = client.children(path).await?;
     let mut numbers: Vec<u64> = names.iter().filter_map(|name| name.parse().ok()).collect();
     numbers.sort();
     Ok(numbers)
 }
-
-const EXPIRE_EVERY: Duration = Duration::from_secs(60);
-const LISTED_MAX: i32 = 10_000;

@@ -3,10 +3,11 @@
 
 use crate::branch_errors::PublishedErrors;
 use crate::commit_store::RecordsById;
+use crate::continuity::Continuity;
 use crate::coordinator::{Coordinator, CoordinatorState};
+use crate::expiry::ExpirySchedule;
 use crate::lease::CoordinatorLease;
 use crate::marks::RetainedOutcome;
-use crate::outcomes::ExpirySchedule;
 use crate::record::DatabaseKey;
 use crate::slot::{DynResource, missing_branch_text, outcome_mismatch};
 use crate::{
@@ -112,7 +113,7 @@ pub(crate) type BranchesWithAge =
     BTreeMap<(GlobalTransactionId, BranchIndex), (BranchName, Option<Duration>)>;
 
 /// The prepared branches of one database, by transaction and branch index.
-struct DatabaseBranches {
+pub(crate) struct DatabaseBranches {
     key: DatabaseKey,
     database: Arc<dyn DynResource>,
     branches: BranchesWithAge,
@@ -147,7 +148,7 @@ impl CoordinatorState {
             count: u32::try_from(living.len()).unwrap_or(u32::MAX),
             is_oldest: living.first() == Some(&lease.epoch),
         };
-        let found = self.list_prepared(lease.domain, &mut report).await;
+        let found = self.list_and_check_history(&lease, &mut report).await?;
         self.errors.retain(|branch| is_prepared_in(&found, branch));
         let own_epochs = self.store.own_epochs(lease.domain);
         let findings = SweepFindings {
@@ -172,6 +173,22 @@ impl CoordinatorState {
         }
         state.last_findings = Some(findings);
         Ok((report, others))
+    }
+
+    /// Lists the prepared branches, and records a loss if their names show one.
+    pub(crate) async fn list_and_check_history(
+        &self,
+        lease: &CoordinatorLease,
+        report: &mut SweepReport,
+    ) -> Result<Vec<DatabaseBranches>, Error> {
+        let found = self.list_prepared(lease.domain, report).await;
+        // The branches of a lease are mostly alike, so one stands for each heartbeat.
+        let mut claims = BTreeMap::new();
+        for (name, _) in found.iter().flat_map(|database| database.branches.values()) {
+            claims.insert((name.id.epoch, name.holder), name.claim());
+        }
+        self.store.check_claims(&lease.client, claims.into_values()).await?;
+        Ok(found)
     }
 
     /// The branches of processes that have ended, and those that this process has given up.
@@ -220,7 +237,7 @@ impl CoordinatorState {
             listed.insert(database.key.clone(), database.branches.keys().copied().collect());
         }
         let mut actions = plan_sweep(&view, &listed, own_epochs, |id| self.is_in_progress(id));
-        self.apply_retained_outcomes(client, &records, &mut actions).await?;
+        self.correct_plan(client, &records, &found, &mut actions).await?;
         let has_branches = actions.iter().any(|action| matches!(action, SweepAction::Finish(..)));
         let finished = self.perform_sweep_steps(actions, &found, state, report).await;
         let forget = self.verify_commits(finished, &records, &found, report).await?;
@@ -229,27 +246,46 @@ impl CoordinatorState {
         Ok(has_branches || !forget.is_empty())
     }
 
-    /// Corrects the plan using the retained outcomes (marks). The plan rolls back every branch
-    /// without a record. That is wrong if the transaction has committed and its record was already
-    /// deleted.
-    async fn apply_retained_outcomes(
+    /// The plan rolls back every branch without a record. That is wrong if the transaction has
+    /// committed and its record was already deleted, which its mark shows, or if the ensemble has
+    /// lost the record.
+    async fn correct_plan(
         &self,
         client: &Client,
         records: &RecordsById,
+        found: &[DatabaseBranches],
         actions: &mut [SweepAction<DatabaseKey>],
     ) -> Result<(), Error> {
         for action in actions {
-            let SweepAction::Finish(place, id, branch, outcome) = action else { continue };
-            if records.get(id).is_some_and(|record| record.outcome == Outcome::Commit) {
+            let (place, id, branch) = match action {
+                SweepAction::Finish(place, id, branch, _) | SweepAction::Ask(place, id, branch) => {
+                    (place.clone(), *id, *branch)
+                }
+                SweepAction::Forget(_) => continue,
+            };
+            let recorded = records.get(&id).map(|record| record.outcome);
+            if recorded == Some(Outcome::Commit) {
                 continue;
             }
-            match self.store.retained_outcome(client, *id).await? {
-                Some(RetainedOutcome::Committed) => *outcome = Outcome::Commit,
-                Some(RetainedOutcome::CommittedLent) => {
-                    *action = SweepAction::Ask(place.clone(), *id, *branch)
+            *action = match self.store.retained_outcome(client, id).await? {
+                Some(RetainedOutcome::Committed) => {
+                    SweepAction::Finish(place, id, branch, Outcome::Commit)
                 }
-                Some(RetainedOutcome::CommittedShared | RetainedOutcome::Aborted) | None => {}
-            }
+                Some(RetainedOutcome::CommittedLent) => SweepAction::Ask(place, id, branch),
+                Some(RetainedOutcome::Aborted) => {
+                    SweepAction::Finish(place, id, branch, Outcome::Abort)
+                }
+                Some(RetainedOutcome::CommittedShared) => continue,
+                None if recorded.is_some() => continue,
+                None => {
+                    let listed = found.iter().find_map(|one| one.branches.get(&(id, branch)));
+                    let (name, _age) = listed.expect("the plan has only listed branches");
+                    if self.store.continuity(client, name.claim()).await? == Continuity::Unbroken {
+                        continue;
+                    }
+                    SweepAction::Ask(place, id, branch)
+                }
+            };
         }
         Ok(())
     }

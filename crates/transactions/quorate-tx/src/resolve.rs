@@ -19,6 +19,8 @@ impl Coordinator {
         id: GlobalTransactionId,
         request: Outcome,
     ) -> Result<Outcome, Error> {
+        // Otherwise a lost record could pass for an abort.
+        self.check_history().await?;
         let store = &self.shared.store;
         let lease = store.wait_for_lease().await;
         let status = self.status(id).await?;
@@ -40,6 +42,9 @@ impl Coordinator {
             // The live process finds the record and rolls back, unless it has committed in the
             // meantime.
             return Ok(self.status(id).await?.outcome().unwrap_or(outcome));
+        }
+        if store.lost_epochs(&lease.client).await?.contains(id.epoch) {
+            store.retain_decision(&lease.client, id, outcome).await?;
         }
         self.finish_branches(lease.domain, id, outcome).await?;
         store.delete_records(&lease.client, &[id]).await?;

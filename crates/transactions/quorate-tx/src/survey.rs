@@ -1,6 +1,7 @@
 //! A survey of in-doubt transactions, for operators.
 
 use crate::commit_store::RecordsById;
+use crate::continuity::Continuity;
 use crate::coordinator::Coordinator;
 use crate::lease::CoordinatorLease;
 use crate::marks::RetainedOutcome;
@@ -160,6 +161,12 @@ impl Coordinator {
             } else if record.is_none() {
                 let mark = store.retained_outcome(&lease.client, branch.id).await?;
                 in_doubt.outcome = mark.map(RetainedOutcome::outcome);
+                if mark.is_none()
+                    && store.continuity(&lease.client, branch.claim()).await?
+                        != Continuity::Unbroken
+                {
+                    in_doubt.owner = TransactionOwner::Unknown;
+                }
                 if mark == Some(RetainedOutcome::CommittedLent)
                     && self.status(branch.id).await? == TransactionStatus::Committed
                 {

@@ -126,9 +126,8 @@ impl Transaction {
             None => {
                 let guard = &transaction.in_progress;
                 guard.shared.register_resource(resource);
-                let (domain, id, branch) =
-                    (transaction.lease.domain, guard.id, transaction.slots.len());
-                let name = BranchName { domain, id, branch, holder: 0 };
+                let (lease, branch) = (&transaction.lease, transaction.slots.len());
+                let name = BranchName::new(lease.domain, lease.claim(guard.id.number), branch);
                 let lasting_writes = SharedLastingWrites::default();
                 let resource_branch =
                     RunningBranch::begin(resource.clone(), name, time, Arc::clone(&lasting_writes))

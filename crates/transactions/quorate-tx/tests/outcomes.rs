@@ -133,6 +133,7 @@ async fn outcomes_expire_and_then_read_as_not_known() {
     let brief = || {
         setup(&ensemble)
             .keep_outcomes(Duration::from_millis(200))
+            .old_outcomes(0)
             .sweep_every(Some(Duration::from_millis(50)))
     };
     let coordinator = brief().start().await.unwrap();
@@ -159,6 +160,32 @@ async fn outcomes_expire_and_then_read_as_not_known() {
     expires(newest).await;
     soon("its nodes go", async || client.children("/quorate/tx/outcomes").await.unwrap() == ["1"])
         .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn outcomes_outlast_their_minimum_while_there_is_room() {
+    let ensemble = Server::start().unwrap();
+    let brief = || {
+        let setup = setup(&ensemble).keep_outcomes(Duration::from_millis(1));
+        setup.sweep_every(Some(Duration::from_millis(10)))
+    };
+    let coordinator = brief().start().await.unwrap();
+    let oldest = ended(&coordinator, true).await;
+    for _ in 0..4_096 {
+        drop(coordinator.begin(TIME).await.unwrap());
+    }
+    let (other, client) =
+        (brief().start().await.unwrap(), Client::connect(ensemble.address()).await.unwrap());
+    // Each check for expired outcomes writes this znode.
+    let checks = async || client.get("/quorate/tx/fence").await.unwrap().1.version;
+    let survives_checks = async || {
+        let before = checks().await;
+        soon("the processes check", async || checks().await > before + 20).await;
+        assert_eq!(other.status(oldest).await, Ok(TransactionStatus::Committed));
+    };
+    survives_checks().await;
+    coordinator.close(TIME).await;
+    survives_checks().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -7,6 +7,7 @@
 
 use super::marker::has_data;
 use super::source::{LastLogPosition, MigrationSourceData, ReadStrictness};
+use super::transactions::mark_lost_writes;
 use super::{DataSummary, EngineDirs, EngineMigration, MigrateError, SurvivorLogPosition, target};
 use crate::engines::membership_in_tree;
 use crate::offline_engine_log;
@@ -191,6 +192,7 @@ fn advance_zxid(
     let at = Zxid(i64::from(number) << 32 | 1);
     let version = if is_dynamic { at.0 } else { 0 };
     let text = source.membership.clone().with_version(version).to_string();
+    mark_lost_writes(&mut source.tree, at, wall);
     begin_epoch(&mut source.tree, at, wall);
     source.summary.digest = source.tree.digest();
     source.tree.init_config(text.as_bytes(), Zxid(version), wall);

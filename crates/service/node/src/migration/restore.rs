@@ -12,11 +12,9 @@ use super::source::{LastLogPosition, MigrationSourceData};
 use super::{DataSummary, EngineDirs, EngineMigration, MigrateError, target};
 use base::{WallTime, Zxid};
 use broadcast::EngineKind;
-use jute::{Encode, Reader, put_int};
 use std::path::PathBuf;
 use storage::{Disk, Error, list_snapshots, read_number, read_text, write_text};
 use tree::Tree;
-use wire::{Acl, CreateKind, CreateTxn, EncodedAclList, Txn, TxnHeader, TxnRecord};
 
 /// What the members of a restored ensemble must agree on, besides the backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,52 +29,6 @@ pub struct RestoreOrigin {
 }
 
 impl RestoreOrigin {
-    /// Drops the outcomes of distributed transactions, and gives each of their roots a new domain.
-    /// Coordinators then leave the old branches to an operator, and do not roll them back for lack
-    /// of a commit record. Unfinished sagas are suspended. Returns each root with their number.
-    pub fn reset_transactions(&self, tree: &mut Tree) -> Vec<(String, usize)> {
-        let mut roots = Vec::new();
-        for root in tree.transaction_roots() {
-            let Some(node) = tree.find(&root) else { continue };
-            let old = tree.data(node).unwrap_or_default().iter();
-            let seed = old.fold(self.identity, |seed, byte| seed.rotate_left(8) ^ u64::from(*byte));
-            let domain = tree::transaction_domain(seed);
-            let version = tree.stat(node).version.wrapping_add(1);
-            let sagas = tree.suspended_sagas(&root);
-            for (path, source) in &sagas.sources {
-                self.copy_if_missing(tree, &format!("{root}{source}"), &format!("{root}{path}"));
-            }
-            for path in descendants(tree, &root).into_iter().rev() {
-                if !sagas.sources.contains_key(&path[root.len()..]) {
-                    self.apply(tree, Txn::Delete { path: path.into(), by_reaper: false });
-                }
-            }
-            let (path, data) = (root.as_str().into(), Some(&domain[..]));
-            self.apply(tree, Txn::SetData { path, data, version, reconfig: false });
-            roots.push((root, sagas.count));
-        }
-        roots
-    }
-
-    fn copy_if_missing(&self, tree: &mut Tree, source: &str, path: &str) {
-        let (Some(source), None) = (tree.find(source), tree.find(path)) else { return };
-        let data = tree.data(source).map(<[u8]>::to_vec);
-        let entries = tree.acl(source).map_or_else(Acl::open, <[Acl]>::to_vec);
-        let mut acl_bytes = Vec::new();
-        put_int(&mut acl_bytes, i32::try_from(entries.len()).expect("an ACL fits into a request"));
-        entries.iter().for_each(|entry| entry.encode(&mut acl_bytes));
-        let acl = EncodedAclList::decode(&mut Reader::new(&acl_bytes));
-        let create = CreateTxn {
-            kind: CreateKind::Create,
-            path: path.into(),
-            data: data.as_deref(),
-            acl: acl.ok().flatten().expect("it was just encoded"),
-            ephemeral: false,
-            parent_cversion: -1,
-        };
-        self.apply(tree, Txn::Create(create));
-    }
-
     /// Ends all sessions, and moves the tree to the new epoch.
     pub fn begin_history(&self, tree: &mut Tree) {
         begin_epoch(tree, self.first_zxid(), self.time);
@@ -94,12 +46,6 @@ impl RestoreOrigin {
     #[must_use]
     pub fn first_zxid(&self) -> Zxid {
         Zxid(i64::from(self.epoch) << 32 | 1)
-    }
-
-    fn apply(&self, tree: &mut Tree, txn: Txn<'_>) {
-        let (zxid, time, op) = (self.first_zxid().0, self.time.0, txn.op().number());
-        let header = TxnHeader { client_id: 0, cxid: 0, zxid, time, op };
-        tree.replay(&TxnRecord { header, txn, digest: None });
     }
 }
 
@@ -197,17 +143,6 @@ impl EngineMigration {
             self.write_target_data(disk, engine, &source, &registers)
         })
     }
-}
-
-/// The paths below `top`, parents first.
-fn descendants(tree: &Tree, top: &str) -> Vec<String> {
-    let (mut paths, mut next) = (vec![top.to_owned()], 0);
-    while let Some(parent) = paths.get(next).cloned() {
-        let children = tree.find(&parent).into_iter().flat_map(|node| tree.children(node));
-        paths.extend(children.map(|name| format!("{parent}/{name}")));
-        next += 1;
-    }
-    paths.split_off(1)
 }
 
 fn restored_text(origin: &RestoreOrigin) -> String {

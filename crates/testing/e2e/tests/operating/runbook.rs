@@ -5,6 +5,7 @@ mod advice;
 mod changes;
 mod disks;
 mod founding;
+mod lost_commits;
 mod observers;
 mod operator;
 mod orders;

@@ -129,6 +129,7 @@ impl TxOperatorCommands {
             print!("{}", show::format_summary(&self.sagas.abort(name).await?));
             return Ok(true);
         }
+        self.coordinator.check_history().await?;
         let state = self.sagas.summarize(name).await?.state;
         ensure!(
             state != State::NotKnown,

@@ -149,6 +149,6 @@ pub fn next_action(branch: &InDoubtBranch) -> (String, &'static [ManualResolutio
         (None, Unknown) if branch.transaction.contains('/') => {
             ("from before a reset, or from another root or ensemble".into(), &[Commit, Abort])
         }
-        (None, Unknown) => ("the ensemble has never seen it".into(), &[Commit, Abort]),
+        (None, Unknown) => ("the ensemble may have lost its outcome".into(), &[Commit, Abort]),
     }
 }
