@@ -4,13 +4,18 @@
 //! which the key is kept after its last change. The keys are spread over 256 parent znodes (`XX`),
 //! so that each list of children fits into one response. The outcomes of sagas are stored in the
 //! same way below another parent, with the reason for an abort as a third field.
+//!
+//! That time is only a minimum: see [`eviction`].
+
+mod eviction;
 
 use crate::ensemble::ENSEMBLE_MAX;
 use crate::{ApiError, ServiceLimits};
-use quorate_client::{Bytes, Client, Error as Refusal, Stat, if_there};
+use quorate_client::{Bytes, Client, Error as Refusal, if_there};
 use quorate_tx::{CoordinatorSession, Error, GlobalTransactionId, parse_id};
 use sha2::{Digest, Sha256};
-use std::cmp::Reverse;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 #[derive(Clone, Debug)]
@@ -20,8 +25,10 @@ pub(crate) struct IdempotencyKeyStore {
     parent: String,
     retention: Duration,
     count_max: u32,
-    /// How many expired keys each bucket keeps of commits, and also of aborts.
-    spared_per_bucket: usize,
+    /// How many of its newest keys each bucket keeps at any age, and as many with a reason.
+    spared_per_bucket: u32,
+    /// The Unix time in milliseconds of the oldest key at the last eviction; 0 if there was none.
+    oldest_ms: Arc<AtomicU64>,
 }
 
 /// An idempotency key, as read from the ensemble.
@@ -46,13 +53,9 @@ impl IdempotencyKeyStore {
             parent,
             retention: limits.keep_keys,
             count_max: limits.keys_max,
-            spared_per_bucket: 0,
+            spared_per_bucket: limits.old_keys.div_ceil(256),
+            oldest_ms: Arc::default(),
         }
-    }
-
-    /// Keeps about this many of the newest expired commits, and as many aborts.
-    pub(crate) fn sparing(self, count: usize) -> IdempotencyKeyStore {
-        IdempotencyKeyStore { spared_per_bucket: count.div_ceil(256), ..self }
     }
 
     fn parent_path(&self) -> String {
@@ -111,67 +114,6 @@ impl IdempotencyKeyStore {
             Err(error) => Err(error.into()),
         }
     }
-
-    /// How often expired keys are deleted.
-    pub(crate) fn expiry_interval(&self) -> Duration {
-        (self.retention / 4).max(Duration::from_secs(1))
-    }
-
-    /// Deletes expired keys, by the ensemble's clock.
-    pub(crate) async fn expire(&self) -> Result<(), Error> {
-        let (client, _) = self.session.client(ENSEMBLE_MAX).await?;
-        let Some(stat) = if_there(client.set(&self.parent_path(), "", None).await)? else {
-            return Ok(());
-        };
-        let age =
-            |mtime: i64| Duration::from_millis(u64::try_from(stat.mtime - mtime).unwrap_or(0));
-        for bucket in client.children(&self.parent_path()).await? {
-            let bucket = format!("{}/{bucket}", self.parent_path());
-            // Skip a bucket with a recent mtime, which shows that a server has just scanned it.
-            let due = client.exists(&bucket).await?;
-            let due =
-                due.filter(|it| it.num_children > 0 && age(it.mtime) > self.expiry_interval() / 2);
-            let Some(due) = due else { continue };
-            match client.set(&bucket, "", Some(due.version)).await {
-                Err(Refusal::BadVersion) => continue,
-                claimed => claimed?,
-            };
-            for mut keys in expired_keys(&client, &bucket, age).await? {
-                keys.sort_unstable_by_key(|(_, stat)| Reverse(stat.mtime));
-                for keys in keys.get(self.spared_per_bucket..).unwrap_or_default().chunks(AT_ONCE) {
-                    let delete =
-                        |(path, stat): &(String, Stat)| client.delete(path, Some(stat.version));
-                    for delete in keys.iter().map(delete).collect::<Vec<_>>() {
-                        // A key whose deletion fails is found again by the next scan.
-                        let _ = delete.await;
-                    }
-                }
-            }
-        }
-        Ok(())
-    }
-}
-
-/// The expired keys of a bucket: those without a reason, and those with one.
-async fn expired_keys(
-    client: &Client,
-    bucket: &str,
-    age: impl Fn(i64) -> Duration,
-) -> Result<[Vec<(String, Stat)>; 2], Error> {
-    let mut expired = [Vec::new(), Vec::new()];
-    for names in client.children(bucket).await?.chunks(AT_ONCE) {
-        let paths: Vec<String> = names.iter().map(|name| format!("{bucket}/{name}")).collect();
-        let reads: Vec<_> = paths.iter().map(|path| client.get(path)).collect();
-        for (path, read) in paths.into_iter().zip(reads) {
-            if let Some((data, stat)) = if_there(read.await)?
-                && let Some((_, keep, reason)) = parse_value(&data)
-                && age(stat.mtime) > keep
-            {
-                expired[usize::from(reason.is_some())].push((path, stat));
-            }
-        }
-    }
-    Ok(expired)
 }
 
 impl IdempotencyKeyLookup {
@@ -193,5 +135,3 @@ fn parse_value(data: &[u8]) -> Option<(&str, Duration, Option<&str>)> {
 fn invalid_znode_error(path: &str) -> Refusal {
     Refusal::Unfit { path: path.to_owned(), why: "not an idempotency key".to_owned() }
 }
-
-const AT_ONCE: usize = 500;

@@ -30,13 +30,17 @@ pub(crate) struct ServeArguments {
     /// get an eighth as many
     #[arg(long, value_name = "N", default_value_t = NonZeroUsize::new(ServiceCaller::CALLS_MAX).expect("it is not 0"))]
     service_calls: NonZeroUsize,
-    /// Retention period during which any server can report the outcome of a transaction
+    /// Minimum period during which any server can report the outcome of a transaction
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = crate::connect::parse_duration)]
     keep_outcomes: Duration,
-    /// Period for which an idempotency key stays valid [default: 1h, or --keep-outcomes if that is
+    /// Minimum period for which an idempotency key stays valid [default: 1h, or --keep-outcomes if that is
     /// less]
     #[arg(long, value_name = "TIME", value_parser = crate::connect::parse_duration)]
     keep_keys: Option<Duration>,
+    /// Number of keys of each kind that stay valid beyond --keep-keys, newest first. Each takes
+    /// about 300 bytes in the ensemble
+    #[arg(long, value_name = "N", default_value_t = ServiceLimits::default().old_keys, value_parser = clap::value_parser!(u32).range(..=OLD_KEYS_MAX))]
+    old_keys: u32,
     /// Let HTTP clients, such as the console, do what `quorate tx resolve` does
     #[arg(long)]
     allow_resolve: bool,
@@ -51,6 +55,7 @@ impl ServeArguments {
     pub(crate) async fn run(&self) -> Result<bool> {
         let (policy, mut limits) = (self.services.policy()?, ServiceLimits::default());
         limits.allows_resolve = self.allow_resolve;
+        limits.old_keys = self.old_keys;
         let keep = self.keep_outcomes;
         ensure!(keep >= Duration::from_secs(1), "--keep-outcomes must be at least 1s");
         limits.keep_keys = self.keep_keys.unwrap_or(limits.keep_keys.min(keep));
@@ -79,6 +84,8 @@ impl ServeArguments {
             );
         }
         let coordinator = setup.start().await.with_context(|| self.place.server.clone())?;
+        // The service continues the stored sagas at once, which is wrong if they are outdated.
+        coordinator.check_history().await?;
         let caller = ServiceCaller::new(policy, self.service_calls.get());
         let resource = TccResource::new(coordinator.session(), caller);
         let service = TransactionService::new(coordinator.clone(), databases.0, resource, limits);
@@ -112,6 +119,8 @@ impl ServeArguments {
     }
 }
 
+/// Old commits and old aborts together must leave room for new keys below `ServiceLimits::keys_max`.
+const OLD_KEYS_MAX: i64 = 2_000_000;
 const SWEEP_EVERY: Duration = Duration::from_secs(5);
 /// The idle timeout of a connection. It must be longer than one minute, because a response may take
 /// that long.

@@ -1,5 +1,6 @@
 //! The Prometheus metrics.
 
+use crate::clock::now_ms;
 use crate::operator::stuck_steps::list_transaction_steps;
 use crate::sagas::store::SagaPlace;
 use crate::{Requests, TransactionService};
@@ -49,6 +50,7 @@ pub(crate) async fn render_metrics(service: &TransactionService) -> String {
     let oldest = coordinator.oldest_transaction_age().unwrap_or_default().as_secs_f64().to_string();
     let about = "Age of the oldest transaction in progress in this process.";
     write_metric_family(&mut text, "oldest_seconds", "gauge", about, [(String::new(), oldest)]);
+    write_key_gauges(&mut text, service);
     write_service_gauges(&mut text, service);
     let (steps, survey) = tokio::join!(
         timeout(SURVEY_MAX, count_steps(service)),
@@ -97,6 +99,17 @@ fn write_step_gauges(text: &mut String, counts: &StepCounts) {
     write_gauge(text, "sagas_suspended", about, counts.suspended_sagas);
     let about = "Steps whose last call has failed, or whose progress cannot be saved.";
     write_gauge(text, "stuck_steps", about, counts.stuck);
+}
+
+fn write_key_gauges(text: &mut String, service: &TransactionService) {
+    let [sagas, messages, dtm] = &service.sagas.store.ended;
+    let stores =
+        [("transaction", &service.keys), ("saga", sagas), ("message", messages), ("dtm", dtm)];
+    let ages = stores.map(|(kind, keys)| {
+        (format!("{{kind={kind:?}}}"), keys.oldest_age(now_ms()).as_secs().to_string())
+    });
+    let about = "Age of the oldest idempotency key or gid that is remembered; 0 if there is none.";
+    write_metric_family(text, "oldest_key_seconds", "gauge", about, ages);
 }
 
 fn write_service_gauges(text: &mut String, service: &TransactionService) {

@@ -7,7 +7,7 @@
 //! | `KIND/open` | the NAME that an operator has last changed; its version counts those changes |
 //! | `KIND/open/NAME` | the steps and the progress; NAME is a hash of the key or `gid` |
 //! | `KIND/claims/NAME` | ephemeral: a server is driving the saga; why it cannot save, if so |
-//! | `KIND/suspended/NAME` | an open saga from a backup; releases up to 1.1 never look here |
+//! | `KIND/suspended/NAME` | a saga whose record may be outdated; releases up to 1.1 never look here |
 //! | `KIND/ended/XX/HASH` | the id and the outcome, kept like an idempotency key |
 //!
 //! Claims only avoid duplicate calls. Every write checks the version of the open saga, which makes
@@ -59,11 +59,7 @@ pub(crate) struct VersionedRecord {
 impl SagaStore {
     pub(crate) fn new(session: &CoordinatorSession, limits: ServiceLimits) -> SagaStore {
         let ended = SagaKind::ALL.map(|kind| {
-            let parent = format!("{}/ended", directory(kind));
-            // A new saga has a new id, but a `gid` is its own id at the barriers. If it ran again after
-            // an abort, they would skip its actions, and it would commit without any effect.
-            let spared = if kind == SagaKind::Dtm { limits.old_gids_max } else { 0 };
-            IdempotencyKeyStore::new(session.clone(), parent, limits).sparing(spared)
+            IdempotencyKeyStore::new(session.clone(), format!("{}/ended", directory(kind)), limits)
         });
         SagaStore { root: session.root().to_owned(), ended, open_max: limits.sagas_max }
     }

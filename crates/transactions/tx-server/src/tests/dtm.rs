@@ -264,7 +264,7 @@ async fn the_allowlist_and_the_limits_apply() {
 async fn the_newest_commits_and_aborts_outlast_the_keys() {
     let fixture = Fixture::start();
     let keep_keys = Duration::from_secs(1);
-    let limits = ServiceLimits { keep_keys, old_gids_max: 1, ..ServiceLimits::default() };
+    let limits = ServiceLimits { keep_keys, old_keys: 1, ..ServiceLimits::default() };
     let server = fixture.server_with(fixture.policy(), limits).await;
     let bucket = |gid: &String| Sha256::digest(SagaName::of_key(SagaKind::Dtm, gid).hash)[0];
     let gids: Vec<String> =

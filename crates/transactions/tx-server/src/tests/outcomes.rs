@@ -70,6 +70,7 @@ async fn keys_are_limited_and_expire() {
     let limits = ServiceLimits {
         keep_keys: Duration::from_secs(1),
         keys_max: 1,
+        old_keys: 0,
         ..ServiceLimits::default()
     };
     let server = fixture.server_with(fixture.policy(), limits).await;
@@ -88,6 +89,32 @@ async fn keys_are_limited_and_expire() {
         server.post(BEGIN, &key(0)).await.1["repeated"].is_null()
     };
     soon("the key expires", has_expired).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keys_outlast_their_minimum_by_default() {
+    let fixture = Fixture::start();
+    let first = fixture.server().await;
+    let block = json!({ "key": "order 77", "retry": true });
+    let saga = json!({ "key": "order 77", "steps": [fixture.step("pay", "1")] });
+    let order = first.begin_with(&block).await;
+    first.end(&order, "commit").await;
+    let id = first.post("/v1/sagas", &saga).await.1["id"].clone();
+    assert_eq!(first.outcome(&format!("/v1/sagas/{}", id.as_str().unwrap())).await, "committed");
+    first.coordinator.close(Duration::from_secs(5)).await;
+    fixture.received_calls();
+
+    // Each server checks for old keys and outcomes when it starts. The first one only notes that
+    // the process has ended.
+    for _ in 0..2 {
+        fixture.ensemble.skip(Duration::from_hours(21 * 24)).unwrap();
+        let server = fixture.server().await;
+        let oldest = async || server.metric("oldest_key_seconds{kind=\"transaction\"}").await;
+        soon("the keys are checked", async || oldest().await > Some(0)).await;
+        assert_eq!(server.begin_with(&block).await, order);
+        assert_eq!(server.post("/v1/sagas", &saga).await.1["id"], id);
+    }
+    assert!(fixture.received_calls().is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]

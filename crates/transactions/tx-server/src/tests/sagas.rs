@@ -63,7 +63,8 @@ async fn a_saga_is_retried_or_compensated_in_reverse() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_key_starts_one_saga_until_it_expires() {
     let fixture = Fixture::start();
-    let limits = ServiceLimits { keep_keys: Duration::from_secs(4), ..ServiceLimits::default() };
+    let keep_keys = Duration::from_secs(4);
+    let limits = ServiceLimits { keep_keys, old_keys: 0, ..ServiceLimits::default() };
     let server = fixture.server_with(fixture.policy(), limits).await;
     let (other, mut order) = (fixture.server().await, saga(&fixture, &["1"]));
     order["key"] = json!("order 77");

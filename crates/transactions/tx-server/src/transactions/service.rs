@@ -24,13 +24,14 @@ use tokio::time::Instant;
 /// The limits of a server.
 #[derive(Clone, Copy, Debug)]
 pub struct ServiceLimits {
-    /// How long an idempotency key is kept after its transaction's timeout. The coordinator must
-    /// keep outcomes for at least as long.
+    /// The minimum time for which an idempotency key is kept after its transaction's timeout. The
+    /// coordinator must keep outcomes for at least as long.
     pub keep_keys: Duration,
     /// The approximate maximum number of idempotency keys in the ensemble.
     pub keys_max: u32,
-    /// How many of DTM's commits, and how many of its aborts, are kept beyond `keep_keys`.
-    pub old_gids_max: usize,
+    /// About how many of the newest keys of each kind are kept beyond `keep_keys`. The keys of
+    /// aborted sagas count separately.
+    pub old_keys: u32,
     /// The maximum number of transactions on this server that have no final outcome.
     pub open_max: usize,
     /// The maximum number of unfinished sagas of each kind in the ensemble. Half as many may wait
@@ -45,7 +46,7 @@ impl Default for ServiceLimits {
         ServiceLimits {
             keep_keys: Duration::from_secs(3_600),
             keys_max: 5_000_000,
-            old_gids_max: 100_000,
+            old_keys: 100_000,
             open_max: 200_000,
             sagas_max: 250_000,
             allows_resolve: false,
@@ -124,7 +125,7 @@ impl TransactionService {
             table: Mutex::default(),
             unknown_dtm_fields: Mutex::default(),
         });
-        tokio::spawn(expire_keys(Arc::downgrade(&service), service.keys.expiry_interval()));
+        tokio::spawn(evict_keys(Arc::downgrade(&service), service.keys.eviction_interval()));
         service
     }
 
@@ -159,8 +160,13 @@ impl TransactionService {
             if let Some(id) = key.transaction() {
                 match self.transaction_state(id, Duration::ZERO).await {
                     Ok(view) if retries && view.summary.state == State::Aborted => {}
-                    // The outcome has expired, so the key counts as expired too.
-                    Err(ApiError::NoTransaction(_)) => {}
+                    Err(ApiError::NoTransaction(id)) => {
+                        return Err(ApiError::Conflict(format!(
+                            "the key belongs to transaction {id}, which may have committed, but \
+                             the ensemble no longer has its outcome: look for its work, and use \
+                             another key if it is missing"
+                        )));
+                    }
                     Ok(view) => return Ok(view.repeated()),
                     Err(ApiError::Elsewhere(_, server)) => {
                         return Ok(TransactionResponse {
@@ -425,12 +431,12 @@ impl std::fmt::Debug for TransactionService {
     }
 }
 
-async fn expire_keys(service: Weak<TransactionService>, period: Duration) {
+async fn evict_keys(service: Weak<TransactionService>, period: Duration) {
     while let Some((keys, ended)) =
         service.upgrade().map(|it| (it.keys.clone(), it.sagas.store.ended.clone()))
     {
         for keys in ended.into_iter().chain([keys]) {
-            if let Err(error) = keys.expire().await {
+            if let Err(error) = keys.evict().await {
                 tracing::warn!(%error, "cannot remove expired keys; retrying later");
             }
         }
