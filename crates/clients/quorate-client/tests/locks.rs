@@ -27,7 +27,7 @@ pub async fn locks_are_held_in_turn(place: Fixture) {
         first.release().await.unwrap();
     });
     let second = second.unwrap();
-    assert_eq!(one.children("/a/b").await.unwrap().len(), 1);
+    assert_eq!(one.children("/a/b").await.unwrap().len(), 3);
     assert!(second.path().starts_with("/a/b/_c_"));
     let token = second.token();
     drop(second);
@@ -67,6 +67,15 @@ pub async fn guarded_writes_need_the_lock(place: Fixture) {
     assert_eq!(guard.write(write("2")).await.unwrap_err(), Error::LockDeleted);
     assert_eq!(client.get("/data").await.unwrap().0, "1");
     guard.release().await.unwrap();
+
+    // An operator who looks at the lock with kazoo deletes the znode that kazoo shows.
+    let guard = client.lock("/l").take().await.unwrap();
+    let names = other.children("/l").await.unwrap();
+    let seen_by_kazoo = names.iter().find(|name| name.contains("__lock__")).unwrap();
+    other.delete(&format!("/l/{seen_by_kazoo}"), None).await.unwrap();
+    assert_eq!(guard.lost().await, Error::LockDeleted);
+    guard.release().await.unwrap();
+    assert_eq!(other.children("/l").await.unwrap(), Vec::<String>::new());
 
     let leadership = client.leadership("/lead");
     assert_eq!(leadership.hold(async |guard| guard.token() > 0).await, Ok(true));
@@ -114,7 +123,7 @@ pub async fn a_lost_reply_leaves_no_second_lock_znode(place: Fixture) {
         proxy.set_answers(true);
         if let Some(taking) = taking {
             let taken = taking.await.unwrap();
-            assert_eq!(other.children("/l").await.unwrap().len(), 1);
+            assert_eq!(other.children("/l").await.unwrap().len(), 3);
             drop(taken);
         }
         while !other.children("/l").await.unwrap().is_empty() {}

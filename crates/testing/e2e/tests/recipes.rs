@@ -4,4 +4,5 @@ mod fencing;
 mod groups;
 mod lock_commands;
 mod lock_contention;
+mod lock_libraries;
 mod other_clients;

@@ -63,9 +63,10 @@ struct LockTargetArguments {
     /// The ensemble to connect to, as host:port,.../chroot
     #[arg(long, value_name = "HOSTS", default_value = "localhost:2181")]
     server: String,
-    /// Use the znode layout of this client library, to interoperate with programs that use it
-    #[arg(long, value_enum, default_value_t)]
-    layout: NamingSchemeFlag,
+    /// Create one znode instead of three, named as this client library names it. Programs that use
+    /// the other library then ignore this holder [default: both libraries wait for it]
+    #[arg(long, value_enum)]
+    layout: Option<NamingSchemeFlag>,
     /// The name under which other contenders see this process [default: the host name and process
     /// ID]
     #[arg(long, value_name = "TEXT")]
@@ -86,10 +87,9 @@ struct GuardedCommand {
     command: Vec<OsString>,
 }
 
-#[derive(Clone, Copy, Debug, Default, ValueEnum)]
+#[derive(Clone, Copy, Debug, ValueEnum)]
 enum NamingSchemeFlag {
     /// Apache Curator, for Java
-    #[default]
     Curator,
     /// kazoo, for Python
     Kazoo,

@@ -17,12 +17,14 @@
 //!   using the lock when it is reported as lost.
 //! - A cancelled attempt never leaves a znode behind. If the outcome of the create is unknown, the
 //!   recipe searches for the znode by its unique name.
+//! - A holder loses the lock if another client deletes its znode or one of the companions.
 
+mod entering;
 mod leaving;
 
-use super::lock_queue::LockQueueEntry;
-use super::{LossReason, NamingScheme, Recipe, RecipeInput, RecipeOutput, RecipeUpdate};
-use crate::{ChildNames, Error, MultiWriteOp, Reply, Request, WatcherId, ZnodeMode};
+use super::lock_queue::{ENTRY_ZNODES_MAX, LockQueueEntry};
+use super::{LossReason, Recipe, RecipeInput, RecipeOutput, RecipeUpdate};
+use crate::{ChildNames, Error, MultiWriteOp, Reply, Request, WatcherId};
 use bytes::Bytes;
 use std::borrow::Cow;
 use wire::{Acl, ErrorCode, LockQueueFilter};
@@ -59,6 +61,8 @@ struct OwnLockZnode {
     number: i32,
     /// The fencing token: the zxid that created the znode. 0 while it is not known.
     token: i64,
+    /// The names of this znode and its companions, without those that are known to be deleted.
+    remaining: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -95,12 +99,12 @@ mod ask {
     pub(super) const LIST: u32 = 1;
     /// Reads the predecessor's znode, with a watch.
     pub(super) const RIVAL: u32 = 2;
-    /// Reads the stat of this entry's znode, with a watch.
-    pub(super) const OWN: u32 = 3;
-    pub(super) const DELETE: u32 = 4;
-    pub(super) const SYNC: u32 = 5;
+    pub(super) const DELETE: u32 = 3;
+    pub(super) const SYNC: u32 = 4;
+    /// Reads the stat of this entry's znode, with a watch. The next ids do that for its companions.
+    pub(super) const OWN: u32 = 5;
     /// The first id of the requests that create the parent znode and its ancestors.
-    pub(super) const CREATE_PARENT: u32 = 6;
+    pub(super) const CREATE_PARENT: u32 = OWN + super::ENTRY_ZNODES_MAX as u32;
 }
 
 impl LockAttempt {
@@ -121,20 +125,6 @@ impl LockAttempt {
             parent_missing_count: 0,
             parent_error: None,
         }
-    }
-
-    /// Creates the znode and lists the children in one round trip. An uncontended lock needs no
-    /// further round trip.
-    fn create_and_list(&mut self, out: &mut Vec<RecipeOutput>) {
-        self.stage = AttemptStage::Entering;
-        let op = MultiWriteOp::create(
-            self.entry.create_path(),
-            &self.data,
-            &self.acl,
-            ZnodeMode::EphemeralSequential,
-        );
-        out.push(RecipeOutput::Ask(ask::CREATE, Request::Write(op)));
-        self.list_relevant_children(out);
     }
 
     fn list_relevant_children(&mut self, out: &mut Vec<RecipeOutput>) {
@@ -158,62 +148,13 @@ impl LockAttempt {
         let request = match scope {
             ListingScope::Newest => Request::Excerpt { path, excerpt: NEWEST_EXCERPT },
             ListingScope::Before(upto) => {
-                Request::Excerpt { path, excerpt: LockQueueFilter { upto, count: 2 } }
+                // This entry's znode, and all znodes of its predecessor.
+                let count = 1 + ENTRY_ZNODES_MAX;
+                Request::Excerpt { path, excerpt: LockQueueFilter { upto, count } }
             }
             ListingScope::All => Request::Children { path, watch: None },
         };
         out.push(RecipeOutput::Ask(ask::LIST, request));
-    }
-
-    fn on_created(&mut self, outcome: Result<Reply, Error>, out: &mut Vec<RecipeOutput>) {
-        match outcome {
-            Ok(Reply::Created(path, stat)) => self.wait_with_znode(&path, stat.czxid, out),
-            Err(Error::Refused(ErrorCode::NoNode))
-                if self.parent_missing_count < PATH_RETRIES_MAX =>
-            {
-                match self.parent_error.take() {
-                    Some(error) => self.clean_up_and_fail(error.into(), out),
-                    None => self.stage = AttemptStage::ParentMissing,
-                }
-            }
-            Err(Error::Unknown) => self.stage = AttemptStage::Searching { is_synced: false },
-            Ok(_) => self.clean_up_and_fail(Error::BadReply.into(), out),
-            Err(error) => self.clean_up_and_fail(error.into(), out),
-        }
-    }
-
-    /// Starts to wait with the znode at `path`, unless the attempt must end.
-    fn wait_with_znode(&mut self, path: &str, token: i64, out: &mut Vec<RecipeOutput>) {
-        let number = self.entry.own_sequence_number(path);
-        let name = path.rsplit('/').next().unwrap_or_default().to_owned();
-        self.own = Some(OwnLockZnode { name, number: number.unwrap_or(0), token });
-        self.stage = AttemptStage::Waiting;
-        if number.is_none() {
-            self.clean_up_and_fail(LossReason::Exhausted, out);
-        } else if self.is_stopped {
-            self.leave(out);
-        }
-    }
-
-    /// Creates the parent znode and its ancestors. Existing znodes are left unchanged.
-    fn ensure_path(&mut self, out: &mut Vec<RecipeOutput>) {
-        if self.is_stopped {
-            return self.end(RecipeUpdate::Left, out);
-        }
-        self.parent_missing_count += 1;
-        let directory = self.entry.parent();
-        let ends = directory.match_indices('/').skip(1).map(|(at, _)| at).chain([directory.len()]);
-        for (n, end) in (ask::CREATE_PARENT..).zip(ends) {
-            let mode = match self.entry.naming_scheme() {
-                NamingScheme::Curator if self.parent_missing_count == 1 => ZnodeMode::Container,
-                // A persistent znode is also the fallback for servers that have no containers.
-                NamingScheme::Curator | NamingScheme::Kazoo => ZnodeMode::Persistent,
-            };
-            let op =
-                MultiWriteOp::create(directory[..end].to_owned(), &Bytes::new(), &self.acl, mode);
-            out.push(RecipeOutput::Ask(n, Request::Write(op)));
-        }
-        self.create_and_list(out);
     }
 
     fn on_listed(&mut self, outcome: Result<Reply, Error>, out: &mut Vec<RecipeOutput>) {
@@ -253,51 +194,26 @@ impl LockAttempt {
         }
     }
 
-    fn send_sync(&self, out: &mut Vec<RecipeOutput>) {
-        out.push(RecipeOutput::Ask(
-            ask::SYNC,
-            Request::Sync { path: self.entry.parent().to_owned() },
-        ));
-    }
-
-    fn on_synced(&mut self, outcome: Result<Reply, Error>, out: &mut Vec<RecipeOutput>) {
-        match outcome {
-            Ok(_) => {
-                self.stage = AttemptStage::Searching { is_synced: true };
-                self.list_relevant_children(out);
-            }
-            // Retry until the `sync` succeeds. A leader without a quorum serves reads but not
-            // `sync` requests, and it may still commit the create later.
-            Err(Error::ConnectionLost | Error::Refused(ErrorCode::ThrottledOp)) => {
-                self.send_sync(out)
-            }
-            Err(error) => self.clean_up_and_fail(error.into(), out),
-        }
-    }
-
-    /// Looks for this entry's znode. By now, every request that this session sent on earlier
-    /// connections has either been applied or never will be.
-    fn find_own_znode(&mut self, names: &ChildNames, out: &mut Vec<RecipeOutput>) {
-        let Some(name) = names.iter().find(|name| self.entry.is_own(name)) else {
-            if self.is_stopped {
-                return self.end(RecipeUpdate::Left, out);
-            }
-            return self.create_and_list(out);
-        };
-        self.wait_with_znode(&self.entry.child(&name), 0, out);
-        if self.stage == AttemptStage::Waiting {
-            self.watch_own(out);
-            self.list_relevant_children(out);
-        }
-    }
-
     fn own_path(&self) -> String {
         self.entry.child(self.own.as_ref().map_or("", |own| &own.name))
     }
 
-    fn watch_own(&mut self, out: &mut Vec<RecipeOutput>) {
-        let watch = Some(WatcherId(ask::OWN.into()));
-        out.push(RecipeOutput::Ask(ask::OWN, Request::Exists { path: self.own_path(), watch }));
+    /// Watches the znode or the companion that has this request id.
+    fn watch_own(&self, id: u32, out: &mut Vec<RecipeOutput>) {
+        let Some(own) = &self.own else { return };
+        let Some(name) = own.remaining.get((id - ask::OWN) as usize) else { return };
+        let (path, watch) = (self.entry.child(name), Some(WatcherId(id.into())));
+        out.push(RecipeOutput::Ask(id, Request::Exists { path, watch }));
+    }
+
+    fn on_own_stat(&mut self, id: u32, outcome: Result<Reply, Error>, out: &mut Vec<RecipeOutput>) {
+        let is_holding = self.stage == AttemptStage::Holding;
+        match (outcome, &mut self.own) {
+            (Ok(Reply::Exists(Some(stat))), Some(own)) if id == ask::OWN => own.token = stat.czxid,
+            (Ok(Reply::Exists(None)), _) if is_holding => self.end_after_deletion(out),
+            (Err(Error::ConnectionLost), _) if is_holding => self.watch_own(id, out),
+            _ => {}
+        }
     }
 
     /// Whether an excerpt shows this entry's position even though the excerpt omits some children.
@@ -343,7 +259,7 @@ impl LockAttempt {
             }
         }
         if !is_there {
-            return self.end_with_loss(LossReason::Deleted, out);
+            return self.end_after_deletion(out);
         }
         if ahead == 0 {
             return self.become_holder(out);
@@ -358,15 +274,18 @@ impl LockAttempt {
     fn become_holder(&mut self, out: &mut Vec<RecipeOutput>) {
         let Some(OwnLockZnode { token, .. }) = self.own else { return };
         if token == 0 {
-            // The connection was lost before the znode's stat arrived.
-            self.watch_own(out);
+            // The connection was lost before the znode's stat arrived, or the server is a ZooKeeper
+            // that sends no stats in the response to a multi.
+            self.watch_own(ask::OWN, out);
         }
         if token == 0 || self.is_session_in_doubt {
             return self.list_relevant_children(out);
         }
         self.stage = AttemptStage::Holding;
         out.push(RecipeOutput::Tell(RecipeUpdate::Held { path: self.own_path(), token }));
-        self.watch_own(out);
+        for id in ask::OWN..ask::CREATE_PARENT {
+            self.watch_own(id, out);
+        }
     }
 }
 
@@ -389,16 +308,9 @@ impl Recipe for LockAttempt {
                     Err(error) => self.clean_up_and_fail(error.into(), out),
                 }
             }
-            RecipeInput::Answered(ask::OWN, outcome) => match (outcome, &mut self.own) {
-                (Ok(Reply::Exists(Some(stat))), Some(own)) => own.token = stat.czxid,
-                (Ok(Reply::Exists(None)), _) if self.stage == AttemptStage::Holding => {
-                    self.end_with_loss(LossReason::Deleted, out);
-                }
-                (Err(Error::ConnectionLost), _) if self.stage == AttemptStage::Holding => {
-                    self.watch_own(out);
-                }
-                _ => {}
-            },
+            RecipeInput::Answered(id @ ask::OWN..ask::CREATE_PARENT, outcome) => {
+                self.on_own_stat(id, outcome, out);
+            }
             RecipeInput::Answered(ask::CREATE_PARENT.., Err(error)) => {
                 let is_there = error == Error::Refused(ErrorCode::NodeExists);
                 let has_no_containers = error == Error::Refused(ErrorCode::Unimplemented);
@@ -410,8 +322,8 @@ impl Recipe for LockAttempt {
                 }
             }
             RecipeInput::Answered(..) => {}
-            RecipeInput::Changed(ask::OWN) if self.stage == AttemptStage::Holding => {
-                self.watch_own(out)
+            RecipeInput::Changed(id @ ask::OWN..) if self.stage == AttemptStage::Holding => {
+                self.watch_own(id, out)
             }
             RecipeInput::Changed(_) if self.stage == AttemptStage::Waiting => {
                 self.list_relevant_children(out)
@@ -435,9 +347,10 @@ impl Recipe for LockAttempt {
     }
 }
 
-/// How many times the parent znode is recreated. Retries are needed because the parent can be
-/// deleted whenever it is empty.
-const PATH_RETRIES_MAX: u32 = 10;
+/// One request for these writes, which is a multi only if there are several.
+fn atomic_request(mut ops: Vec<MultiWriteOp>) -> Request {
+    if ops.len() == 1 { Request::Write(ops.remove(0)) } else { Request::Multi(ops) }
+}
 
 /// The excerpt that is listed directly after the create: the newest contenders. If so many others
 /// have arrived since the create that the excerpt does not suffice, the listing is repeated.

@@ -1,8 +1,12 @@
 //! The names of the sequential znodes that form a lock queue. Curator and kazoo name them
 //! differently.
+//!
+//! Each recipe of those libraries waits only for names of its own kind, and no name satisfies them
+//! all. So an entry can have *companions*: znodes under the other names. One request creates an
+//! entry's znodes with consecutive numbers, and one deletes them. The entry thus has the same place
+//! in every recipe's view of the queue, which rules out a deadlock.
 
-/// The naming scheme of the znodes. Mutual exclusion between programs holds only if they use the
-/// same scheme.
+/// The naming scheme of the znodes. Programs of Curator and kazoo see only their own scheme.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum NamingScheme {
     /// The scheme of Apache Curator, for Java: `_c_UUID-lock-0000000001`.
@@ -34,6 +38,8 @@ pub struct LockQueueEntry {
     mode: LockMode,
     /// The unique prefix of the znode's name.
     tag: String,
+    /// What precedes the sequence numbers in the names of the companions, in order.
+    companions: Vec<String>,
 }
 
 impl LockQueueEntry {
@@ -51,7 +57,23 @@ impl LockQueueEntry {
         } else {
             id.simple().to_string()
         };
-        LockQueueEntry { parent: directory.to_owned(), layout: scheme, mode, tag }
+        let parent = directory.to_owned();
+        LockQueueEntry { parent, layout: scheme, mode, tag, companions: Vec::new() }
+    }
+
+    /// Like [`LockQueueEntry::new`], but the locks and elections of both libraries wait for it.
+    #[must_use]
+    pub fn for_all_libraries(directory: &str, mode: LockMode, random: u128) -> LockQueueEntry {
+        let entry = LockQueueEntry::new(directory, NamingScheme::Curator, mode, random);
+        let tagged = |mark: &str| format!("{}{COMPANION_MARK}{mark}", entry.tag);
+        let companions = match mode {
+            LockMode::Lock => vec![tagged("__WRIT__"), tagged("__lock__")],
+            LockMode::Write | LockMode::Lead => vec![tagged("lock-"), tagged("__lock__")],
+            // Curator's mutex also waits for a name that is only a number. With `lock-`, the
+            // readers of release 1.2 would take this reader for a writer.
+            LockMode::Read => vec![tagged("__rlock__"), String::new()],
+        };
+        LockQueueEntry { companions, ..entry }
     }
 
     /// Filters `names` to the contenders, and sorts them in queue order.
@@ -85,6 +107,12 @@ impl LockQueueEntry {
     #[must_use]
     pub fn is_reader(name: &str) -> bool {
         name.contains("__READ__") || name.contains("__rlock__")
+    }
+
+    /// Whether this is the name of a companion, which is no contender of its own.
+    #[must_use]
+    pub fn is_companion(name: &str) -> bool {
+        name.starts_with("_c_") && name.contains(COMPANION_MARK)
     }
 
     /// Whether this entry can hold the lock together with others.
@@ -126,13 +154,31 @@ impl LockQueueEntry {
         self.child(&format!("{}{mark}", self.tag))
     }
 
+    /// The paths with which the companions are created, directly after the entry's znode.
+    pub(super) fn companion_create_paths(&self) -> impl Iterator<Item = String> {
+        self.companions.iter().map(|prefix| self.child(prefix))
+    }
+
+    /// The names of the companions, if the entry's znode has this name.
+    pub(super) fn companion_names(&self, own: &str) -> Vec<String> {
+        let Some((_, number)) = wire::split_sequential(own) else { return Vec::new() };
+        let name = |(offset, prefix)| format!("{prefix}{:010}", number.wrapping_add(offset));
+        (1..).zip(&self.companions).map(name).collect()
+    }
+
     /// The sequence number in the path of the created znode; `None` if the counter has overflowed.
     pub(super) fn own_sequence_number(&self, path: &str) -> Option<i32> {
         let digits = path.strip_prefix(&self.create_path())?;
-        digits.bytes().all(|byte| byte.is_ascii_digit()).then(|| digits.parse().ok())?
+        if !digits.bytes().all(|byte| byte.is_ascii_digit()) {
+            return None;
+        }
+        let number: i32 = digits.parse().ok()?;
+        // The companions need numbers too.
+        number.checked_add(self.companions.len().try_into().ok()?)?;
+        Some(number)
     }
 
-    /// Whether this child is the entry's own znode.
+    /// Whether this child is the entry's own znode, or a companion with its unique prefix.
     pub(super) fn is_own(&self, name: &str) -> bool {
         name.starts_with(&self.tag)
     }
@@ -142,19 +188,27 @@ impl LockQueueEntry {
     /// conflicting znode blocks this entry if its number is lower than the entry's.
     ///
     /// Both Curator's and kazoo's znodes count as conflicting, although each library recognizes
-    /// only its own. Plain locks conflict with readers and writers.
+    /// only its own. Plain locks and leaders conflict with all others. Companions do not count,
+    /// because their entry's znode does.
     pub(super) fn conflicting_sequence(&self, name: &str) -> Option<i32> {
         let marks: &[&str] = match self.mode {
-            LockMode::Lead if self.layout == NamingScheme::Curator => &["latch-"],
-            LockMode::Read => &["lock-", "__lock__", "__WRIT__"],
+            LockMode::Read => &["lock-", "__lock__", "__WRIT__", "latch-"],
             LockMode::Lock | LockMode::Write | LockMode::Lead => {
-                &["lock-", "__lock__", "__WRIT__", "__READ__", "__rlock__"]
+                &["lock-", "__lock__", "__WRIT__", "latch-", "__READ__", "__rlock__"]
             }
         };
         let (rest, number) = wire::split_sequential(name)?;
+        if LockQueueEntry::is_companion(rest) {
+            return None;
+        }
         marks.iter().any(|mark| rest.ends_with(mark)).then_some(number)
     }
 }
+
+/// The most znodes that one entry has.
+pub(super) const ENTRY_ZNODES_MAX: u16 = 3;
+/// Follows the unique prefix in the name of a companion.
+const COMPANION_MARK: &str = "also-";
 
 #[cfg(test)]
 mod tests {
@@ -188,7 +242,9 @@ mod tests {
         let rival = |mode, name: &str| line(NamingScheme::Curator, mode).conflicting_sequence(name);
         assert_eq!(rival(LockMode::Lock, "_c_x-lock-0000000012"), Some(12));
         assert_eq!(rival(LockMode::Lock, "x__lock__0000000012"), Some(12));
-        assert_eq!(rival(LockMode::Lock, "_c_x-latch-0000000012"), None);
+        assert_eq!(rival(LockMode::Lock, "_c_x-latch-0000000012"), Some(12));
+        assert_eq!(rival(LockMode::Lead, "x__lock__0000000012"), Some(12));
+        assert_eq!(rival(LockMode::Lock, "_c_x-also-__lock__0000000012"), None);
         assert_eq!(rival(LockMode::Lock, "lock-12"), None);
         assert_eq!(rival(LockMode::Lock, "config"), None);
         assert_eq!(rival(LockMode::Read, "_c_x-__READ__0000000001"), None);
@@ -197,6 +253,16 @@ mod tests {
         for mode in [LockMode::Lock, LockMode::Write] {
             assert_eq!(rival(mode, "_c_x-__READ__0000000001"), Some(1));
         }
+    }
+
+    #[test]
+    fn companions_have_the_next_numbers_unless_those_overflow() {
+        let entry = LockQueueEntry::for_all_libraries("/a", LockMode::Read, 7);
+        let kazoo = format!("{}also-__rlock__0000000006", entry.unique_prefix());
+        assert_eq!(entry.companion_names("own-0000000005"), [kazoo, "0000000007".to_owned()]);
+        let number = |text| entry.own_sequence_number(&format!("{}{text}", entry.create_path()));
+        assert_eq!(number("2147483645"), Some(i32::MAX - 2));
+        assert_eq!(number("2147483646"), None);
     }
 
     #[test]

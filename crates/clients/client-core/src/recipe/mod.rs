@@ -88,8 +88,8 @@ pub enum RecipeOutput {
 pub enum RecipeUpdate {
     /// The recipe is waiting, because other contenders are ahead of it in the queue.
     Waiting {
-        /// The number of contenders ahead. If the lock's parent znode also has unrelated sequential
-        /// children, this number may include them, and `holder` may name a contender other than the
+        /// The number of contenders ahead. If the lock's parent znode also has companions or other
+        /// sequential children, this number may include them, and `holder` may name a contender other than the
         /// first.
         ahead: usize,
         /// The path of the first contender's znode. That contender holds the resource.

@@ -20,8 +20,12 @@ struct MutexScenario(i64);
 
 impl Scenario for MutexScenario {
     fn begin(harness: &mut Harness<MutexScenario>, _: usize) -> Box<dyn Recipe> {
-        let entry =
-            LockQueueEntry::new(PARENT, NamingScheme::Curator, LockMode::Lock, harness.random());
+        let random = harness.random();
+        let entry = if random % 3 == 0 {
+            LockQueueEntry::new(PARENT, NamingScheme::Curator, LockMode::Lock, random)
+        } else {
+            LockQueueEntry::for_all_libraries(PARENT, LockMode::Lock, random)
+        };
         Box::new(LockAttempt::new(entry, Bytes::new(), Acl::open()))
     }
 
@@ -45,8 +49,10 @@ impl Scenario for MutexScenario {
         names.sort_by_key(created);
         match &names[..] {
             [] => harness.delete_externally(PARENT),
-            [_] => {}
-            [.., last] => harness.delete_externally(&format!("{PARENT}/{last}")),
+            [first, .., last] if created(first) != created(last) => {
+                harness.delete_externally(&format!("{PARENT}/{last}"));
+            }
+            [..] => {}
         }
     }
 }
@@ -147,7 +153,7 @@ fn a_contender_reads_few_names_of_a_long_queue() {
         let numbers = (0..=10_000).filter(|number| *number != own);
         let others: Vec<String> = numbers.map(|number| format!("lock-{number:010}")).collect();
         let (_, holds, read) = join(&others, own, true);
-        assert!(holds == (own == 0) && read <= 20, "number {own} read {read} names");
+        assert!(holds == (own == 0) && read <= 22, "number {own} read {read} names");
     }
 }
 

@@ -62,7 +62,8 @@ use std::time::Duration;
 pub struct Lock {
     client: Client,
     path: String,
-    layout: NamingScheme,
+    /// The only library that must see this lock; `None` for all.
+    layout: Option<NamingScheme>,
     mode: LockMode,
     owner: Bytes,
     acl: Vec<Acl>,
@@ -89,7 +90,7 @@ impl Client {
     }
 
     /// A leader election: the holder of this lock is the leader. Compatible with Curator's
-    /// `LeaderLatch`.
+    /// `LeaderLatch` and `LeaderSelector`, and with kazoo's `Election`.
     #[must_use]
     pub fn leadership(&self, path: &str) -> Lock {
         self.lock_with_mode(path, LockMode::Lead)
@@ -99,7 +100,7 @@ impl Client {
         Lock {
             client: self.clone(),
             path: path.to_owned(),
-            layout: NamingScheme::default(),
+            layout: None,
             mode,
             owner: Bytes::new(),
             acl: Acl::open(),
@@ -108,11 +109,11 @@ impl Client {
 }
 
 impl Lock {
-    /// Uses the given library's naming scheme for znodes, so that the lock can be shared with
-    /// programs that use that library. The default is Curator.
+    /// Creates one znode instead of three, named as the given library names it. **Programs that use
+    /// the other library then ignore this holder.** By default, both Curator and kazoo wait for it.
     #[must_use]
     pub fn layout(self, scheme: NamingScheme) -> Lock {
-        Lock { layout: scheme, ..self }
+        Lock { layout: Some(scheme), ..self }
     }
 
     /// Sets the data of this client's znode. Other clients see the data when they list the
@@ -190,7 +191,10 @@ impl Lock {
     }
 
     fn queue_entry(&self, random: u128) -> LockQueueEntry {
-        LockQueueEntry::new(&self.path, self.layout, self.mode, random)
+        match self.layout {
+            Some(scheme) => LockQueueEntry::new(&self.path, scheme, self.mode, random),
+            None => LockQueueEntry::for_all_libraries(&self.path, self.mode, random),
+        }
     }
 
     fn start_acquisition(&self) -> Result<AcquireAttempt, Error> {

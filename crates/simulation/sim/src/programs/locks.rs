@@ -30,9 +30,7 @@ use wire::Acl;
 
 pub(super) fn new_program(rng: &mut Rng, clients: usize) -> Box<dyn RecipeProgram> {
     let modes = *rng.pick(ROLES);
-    // Elections use only one layout (naming scheme of znodes), because candidates with different
-    // layouts could lead at the same time.
-    let schemes = if modes == [LockMode::Lead] { LAYOUTS[0] } else { *rng.pick(LAYOUTS) };
+    let schemes = *rng.pick(LAYOUTS);
     Box::new(LockProgram {
         roles: modes,
         layouts: schemes,
@@ -52,16 +50,17 @@ const ROLES: &[&[LockMode]] = &[
     &[LockMode::Read, LockMode::Read, LockMode::Lock],
     &[LockMode::Lead],
 ];
-const LAYOUTS: &[&[NamingScheme]] = &[
-    &[NamingScheme::Curator],
-    &[NamingScheme::Kazoo],
-    &[NamingScheme::Curator, NamingScheme::Kazoo],
+/// The same for naming schemes. `None` is the default, with znodes for all libraries.
+const LAYOUTS: &[&[Option<NamingScheme>]] = &[
+    &[None],
+    &[Some(NamingScheme::Curator), Some(NamingScheme::Kazoo)],
+    &[None, Some(NamingScheme::Curator), Some(NamingScheme::Kazoo)],
 ];
 
 #[derive(Debug)]
 struct LockProgram {
     roles: &'static [LockMode],
-    layouts: &'static [NamingScheme],
+    layouts: &'static [Option<NamingScheme>],
     /// The number of locks.
     locks: u64,
     turns: AcquisitionTracker<LockRequest>,
@@ -101,7 +100,11 @@ impl LockProgram {
     fn request_lock(&mut self, at: usize, cx: &mut ProgramContext<'_>) {
         let (mode, scheme) = (*cx.rng.pick(self.roles), *cx.rng.pick(self.layouts));
         let lock = cx.rng.below(self.locks);
-        let entry = LockQueueEntry::new(&parent_path(lock), scheme, mode, random_id(cx.rng));
+        let (parent, random) = (parent_path(lock), random_id(cx.rng));
+        let entry = match scheme {
+            Some(scheme) => LockQueueEntry::new(&parent, scheme, mode, random),
+            None => LockQueueEntry::for_all_libraries(&parent, mode, random),
+        };
         let place = LockAttempt::new(entry, Bytes::from(format!("client {at}")), Acl::open());
         let is_guarded = cx.rng.one_in(2);
         self.turns.start_acquisition(

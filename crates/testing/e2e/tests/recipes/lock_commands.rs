@@ -1,4 +1,4 @@
-//! `quorate lock` and `quorate elect`, including contention with Curator and kazoo programs.
+//! `quorate lock` and `quorate elect`.
 
 use anyhow::{Context, Result, ensure};
 use e2e::interop_client::InteropClient;
@@ -9,40 +9,8 @@ use std::process::{Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
-/// Acquires a lock, prints `held`, and releases the lock after it reads a line from stdin.
-const KAZOO: &str = r#"
-import sys
-from kazoo.client import KazooClient
-client = KazooClient(sys.argv[1])
-client.start()
-with client.Lock("/locks/a", "kazoo"):
-    print("held", flush=True)
-    sys.stdin.readline()
-client.stop()
-"#;
-
-/// The same program with Curator.
-const CURATOR: &str = r#"
-import org.apache.curator.framework.CuratorFrameworkFactory;
-import org.apache.curator.framework.recipes.locks.InterProcessMutex;
-import org.apache.curator.retry.RetryOneTime;
-
-class Lock {
-    public static void main(String[] words) throws Exception {
-        var client = CuratorFrameworkFactory.newClient(words[0], new RetryOneTime(100));
-        client.start();
-        var lock = new InterProcessMutex(client, "/locks/a");
-        lock.acquire();
-        System.out.println("held");
-        System.in.read();
-        lock.release();
-        client.close();
-    }
-}
-"#;
-
 /// A `quorate lock` or `quorate elect` command that runs a shell script.
-fn held(name: &str, server: &Server, options: &[&str], script: &str) -> Result<Command> {
+pub(super) fn held(name: &str, server: &Server, options: &[&str], script: &str) -> Result<Command> {
     let mut command = quorate_command(name)?;
     command.args(["--server", &server.address().to_string(), "--timeout", "4"]).args(options);
     command.args(["/locks/a", "--", "sh", "-c", script]).stdin(Stdio::null());
@@ -50,18 +18,11 @@ fn held(name: &str, server: &Server, options: &[&str], script: &str) -> Result<C
 }
 
 /// The output of a `quorate shell` command.
-fn shell(server: &Server, words: &[&str]) -> Result<String> {
+pub(super) fn shell(server: &Server, words: &[&str]) -> Result<String> {
     let mut command = quorate_command("shell")?;
     let output = command.args(["-server", &server.address().to_string()]).args(words).output()?;
     ensure!(output.status.success(), "{output:?}");
     Ok(String::from_utf8(output.stdout)?)
-}
-
-/// Whether the partner process is waiting for the lock: its lock node exists, but it prints
-/// nothing.
-fn is_waiting(client: &mut InteropClient, server: &Server) -> Result<bool> {
-    while shell(server, &["ls", "/locks/a"])?.matches("00000").count() < 2 {}
-    client.is_silent()
 }
 
 fn code(command: &mut Command) -> Result<i32> {
@@ -243,33 +204,5 @@ fn the_next_candidate_leads_when_the_leader_dies() -> Result<()> {
     // The second candidate's command exits immediately. The candidate then runs for election again,
     // and wins again.
     ensure!(second.read_line()?.parse::<i64>()? > token);
-    Ok(())
-}
-
-#[test]
-#[ignore = "needs ZooKeeper, Curator, kazoo"]
-fn programs_in_java_and_python_exclude_ours_and_are_excluded() -> Result<()> {
-    for kind in [ServerKind::QUORATE, reference_kind()] {
-        let server = Server::start(kind, Config::default())?;
-        for layout in ["kazoo", "curator"] {
-            let theirs = || match layout {
-                "kazoo" => InteropClient::kazoo(&server, KAZOO),
-                _ => InteropClient::curator(&server, CURATOR),
-            };
-            let options = ["--layout", layout];
-            let command = held("lock", &server, &options, "echo held; read line; true")?;
-            let mut first = theirs()?;
-            ensure!(first.read_line()? == "held");
-            let mut ours = InteropClient::start(command)?;
-            ensure!(is_waiting(&mut ours, &server)?, "{layout}: it is held twice");
-            ensure!(first.close_and_wait()? == 0);
-            ensure!(ours.read_line()? == "held");
-            let mut last = theirs()?;
-            ensure!(is_waiting(&mut last, &server)?, "{layout}: theirs pass ours");
-            ensure!(ours.close_and_wait()? == 0);
-            ensure!(last.read_line()? == "held");
-            ensure!(last.close_and_wait()? == 0);
-        }
-    }
     Ok(())
 }

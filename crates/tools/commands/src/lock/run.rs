@@ -7,7 +7,7 @@ use crate::lock::{
     LockTargetArguments,
 };
 use anyhow::{Context, Result, ensure};
-use quorate_client::{Client, ClientSessionStatus, Contender, Error, LockGuard};
+use quorate_client::{Client, ClientSessionStatus, Contender, Error, Lock, LockGuard};
 use rustix::process::Signal;
 use std::convert::Infallible;
 use std::io::{IsTerminal, stderr};
@@ -24,7 +24,7 @@ pub(crate) fn lock(arguments: &LockArguments) -> Result<u8> {
         let client = line.connect(wait.filter(|wait| !wait.is_zero()), &mut signals).await?;
         let Some(client) = client else { return Ok(EXIT_INTERRUPTED) };
         let lock = if *shared { client.read_lock(&line.path) } else { client.lock(&line.path) };
-        let lock = lock.layout(line.layout.naming_scheme()).owner(line.owner_text());
+        let lock = line.configure(lock);
         let outcome = async {
             let taken = tokio::select! {
                 taken = acquire(&lock, wait, begun) => taken,
@@ -51,7 +51,7 @@ pub(crate) fn lock(arguments: &LockArguments) -> Result<u8> {
 }
 
 async fn acquire(
-    lock: &quorate_client::Lock,
+    lock: &Lock,
     wait: Option<Duration>,
     begun: Instant,
 ) -> Result<Option<LockGuard>, Error> {
@@ -69,7 +69,7 @@ async fn announce(line: String) {
 }
 
 /// Tells a user at a terminal why the command has not started. For a cron job, waiting is no news.
-async fn announce_wait(lock: &quorate_client::Lock, path: &str) -> Infallible {
+async fn announce_wait(lock: &Lock, path: &str) -> Infallible {
     tokio::time::sleep(QUIET_WAIT).await;
     if stderr().is_terminal()
         && let Ok(contenders) = lock.contenders().await
@@ -143,8 +143,7 @@ async fn run_as_leader(
     let Some(client) = line.connect(None, signals).await? else {
         return Ok(Some(EXIT_INTERRUPTED));
     };
-    let leadership =
-        client.leadership(&line.path).layout(line.layout.naming_scheme()).owner(line.owner_text());
+    let leadership = line.configure(client.leadership(&line.path));
     let taken = tokio::select! {
         taken = leadership.take() => Some(taken.with_context(|| line.path.clone())?),
         never = announce_wait(&leadership, &line.path) => match never {},
@@ -214,6 +213,14 @@ async fn wait_until_near_expiry(guard: &LockGuard, reserve: Duration) {
 }
 
 impl LockTargetArguments {
+    fn configure(&self, lock: Lock) -> Lock {
+        let lock = lock.owner(self.owner_text());
+        match self.layout {
+            Some(layout) => lock.layout(layout.naming_scheme()),
+            None => lock,
+        }
+    }
+
     /// Opens a session. Returns `None` if a signal arrives first.
     async fn connect(
         &self,

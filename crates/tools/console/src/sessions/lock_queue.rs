@@ -98,6 +98,9 @@ fn sorted_contenders(names: Vec<String>) -> Vec<(LockRecipe, String)> {
     // A name such as `block-0000000001` is no evidence of a lock, but a lock's clients wait for it.
     let is_lock = names.iter().any(|name| is_contender(name));
     let parse = |name: String| {
+        if LockQueueEntry::is_companion(&name) {
+            return None;
+        }
         let (prefix, number) = wire::split_sequential(&name)?;
         let lookalike = (is_lock && prefix.ends_with("lock-")).then_some(LockRecipe::Mutex);
         // Curator can give a writer's own read lock the writer's number. The writer comes first.
@@ -168,7 +171,8 @@ mod tests {
 
     #[test]
     fn each_recipe_has_its_rule_for_holders() {
-        let cases: [(&[&str], &str); 14] = [
+        let cases: [(&[&str], &str); 15] = [
+            (&["_c_a-lock-", "_c_a-also-__WRIT__", "_c_a-also-__lock__", "_c_b-lock-"], "Lock Hw"),
             (&["_c_b-lock-", "_c_a-lock-", "lock-"], "Lock Hww"),
             (&["member_", "_c_a-lock-"], "Lock H"),
             (&["mylock-", "_c_a-lock-"], "Lock Hw"),

@@ -1,15 +1,16 @@
 //! How an attempt ends: it releases or loses the lock, and deletes its znode.
 
+use super::super::exactly_once::unwrap_multi_error;
 use super::super::{LossReason, RecipeOutput, RecipeUpdate};
-use super::{AttemptStage, LockAttempt, ask};
-use crate::{ANY_VERSION, Error, MultiWriteOp, Reply, Request};
+use super::{AttemptStage, LockAttempt, ask, atomic_request};
+use crate::{ANY_VERSION, Error, MultiWriteOp, Reply};
 use wire::ErrorCode;
 
 impl LockAttempt {
     pub(super) fn end_with_loss(&mut self, loss: LossReason, out: &mut Vec<RecipeOutput>) {
         let update = match self.stage {
             AttemptStage::Holding => RecipeUpdate::Lost(loss),
-            AttemptStage::Leaving => RecipeUpdate::Left,
+            AttemptStage::Leaving => return self.end_leaving(out),
             AttemptStage::Entering
             | AttemptStage::ParentMissing
             | AttemptStage::Searching { .. }
@@ -17,6 +18,18 @@ impl LockAttempt {
             | AttemptStage::Over => RecipeUpdate::Failed(loss),
         };
         self.end(update, out);
+    }
+
+    /// Another client has deleted one of this entry's znodes. The others would block the queue.
+    pub(super) fn end_after_deletion(&mut self, out: &mut Vec<RecipeOutput>) {
+        if self.own.as_ref().is_none_or(|own| own.remaining.len() == 1) {
+            return self.end_with_loss(LossReason::Deleted, out);
+        }
+        if self.stage == AttemptStage::Holding && !self.is_lost {
+            self.is_lost = true;
+            out.push(RecipeOutput::Tell(RecipeUpdate::Lost(LossReason::Deleted)));
+        }
+        self.clean_up_and_fail(LossReason::Deleted, out);
     }
 
     pub(super) fn clean_up_and_fail(&mut self, loss: LossReason, out: &mut Vec<RecipeOutput>) {
@@ -45,8 +58,20 @@ impl LockAttempt {
     }
 
     fn delete_own_znode(&mut self, out: &mut Vec<RecipeOutput>) {
-        let op = MultiWriteOp::Delete { path: self.own_path(), version: ANY_VERSION };
-        out.push(RecipeOutput::Ask(ask::DELETE, Request::Write(op)));
+        let names = self.own.as_ref().map_or(&[][..], |own| &own.remaining);
+        // A name without the unique prefix may belong to another entry by now, if the parent was
+        // recreated. It is certainly this entry's only while a name with the prefix exists.
+        if !names.iter().any(|name| self.entry.is_own(name)) {
+            return self.end_leaving(out);
+        }
+        let delete = |name: &String| MultiWriteOp::Delete {
+            path: self.entry.child(name),
+            version: ANY_VERSION,
+        };
+        out.push(RecipeOutput::Ask(
+            ask::DELETE,
+            atomic_request(names.iter().map(delete).collect()),
+        ));
     }
 
     pub(super) fn on_deleted(
@@ -57,14 +82,29 @@ impl LockAttempt {
         match outcome {
             // Safe to retry: no other client would recreate this znode.
             Err(Error::Unknown) => self.delete_own_znode(out),
-            Ok(_) | Err(Error::Refused(ErrorCode::NoNode)) => {
-                let update = self.failure.take().map_or(RecipeUpdate::Left, RecipeUpdate::Failed);
-                self.end(update, out);
+            Ok(_) | Err(Error::Refused(ErrorCode::NoNode)) => self.end_leaving(out),
+            Err(Error::MultiRefused { index, code })
+                if code == ErrorCode::NoNode.number()
+                    && let Some(own) = &mut self.own
+                    && index < own.remaining.len() =>
+            {
+                own.remaining.remove(index);
+                self.delete_own_znode(out);
             }
             // The znode was deleted with the session.
-            Err(error) if error.ends_session() => self.end(RecipeUpdate::Left, out),
-            Err(error) => self.end(RecipeUpdate::Stuck(error), out),
+            Err(error) if error.ends_session() => self.end_leaving(out),
+            Err(error) => self.end(RecipeUpdate::Stuck(unwrap_multi_error(error)), out),
         }
+    }
+
+    /// Ends the attempt once its znodes are gone.
+    fn end_leaving(&mut self, out: &mut Vec<RecipeOutput>) {
+        let update = match self.failure.take() {
+            Some(loss) if self.is_lost => RecipeUpdate::Lost(loss),
+            Some(loss) => RecipeUpdate::Failed(loss),
+            None => RecipeUpdate::Left,
+        };
+        self.end(update, out);
     }
 
     pub(super) fn end(&mut self, update: RecipeUpdate, out: &mut Vec<RecipeOutput>) {
