@@ -252,6 +252,37 @@ fn an_import_overwrites_only_on_request() {
 }
 
 #[test]
+fn an_invalid_file_is_refused_before_the_first_write() {
+    let shelled = ShellFixture::start();
+    shelled.plant();
+    let (before, dir) = (shelled.out(&["export", "/t"]), tempfile::tempdir().unwrap());
+    let file = dir.path().join("export.json");
+    let acl = |perms, scheme, id| json!([{ "perms": perms, "scheme": scheme, "id": id }]);
+    let open = acl(31, "world", "anyone");
+    for (node, cause) in [
+        (json!({ "path": "/text", "data": "new", "acl": open }), "unknown field `data`"),
+        (json!({ "path": "/text", "text": "a", "base64": "Yg==", "acl": open }), "both"),
+        (json!({ "path": "/text", "base64": "?", "acl": open }), "base64"),
+        (json!({ "path": "text", "acl": open }), "look like /a/b"),
+        (json!({ "path": "", "acl": open }), "occurs twice"),
+        (json!({ "path": "/none/child", "acl": open }), "/t/none is missing"),
+        (json!({ "path": "/text", "acl": [] }), "the ACL is empty"),
+        (json!({ "path": "/text", "acl": acl(99, "world", "anyone") }), "not 99"),
+        (json!({ "path": "/text", "acl": acl(31, "world", "all") }), "world:anyone"),
+        (json!({ "path": "/text", "acl": acl(31, "digest", "anna:x") }), "is hidden"),
+    ] {
+        let nodes = [json!({ "path": "", "text": "changed", "acl": open }), node];
+        let export = json!({ "quorate_export": 1, "root": "/t", "nodes": nodes });
+        fs::write(&file, export.to_string()).unwrap();
+        let ShellOutput { code, err, .. } = shelled.run(&["import", "-f", text(&file)]);
+        assert!(code == 1 && err.contains(cause), "{cause}: {err}");
+        assert_eq!(shelled.out(&["export", "/t"]), before, "{cause}");
+    }
+    fs::write(&file, format!("\u{feff}{before}")).unwrap();
+    shelled.out(&["import", "-f", text(&file)]);
+}
+
+#[test]
 fn ephemeral_nodes_are_exported_on_request_and_never_imported() {
     let shelled = ShellFixture::start();
     let dir = tempfile::tempdir().unwrap();

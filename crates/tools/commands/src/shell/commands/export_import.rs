@@ -4,6 +4,9 @@
 //! ephemeral. Text data is written as text and any other data as base64, so both round-trip byte
 //! for byte. A client cannot identify container and TTL nodes, so they are imported as persistent
 //! nodes.
+//!
+//! An import checks the whole file before its first write. It refuses unknown fields, because a
+//! value under a misspelled name would read as null data, and erase the node's value.
 
 use crate::backup::SERVERS_OWN;
 use crate::connect::chroot_of;
@@ -14,14 +17,16 @@ use crate::shell::state::Shell;
 use crate::shell::subtree::{self, IN_FLIGHT_MAX};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use quorate_client::{Acl, AuthId, Client, Error, Transaction, if_there};
+use quorate_client::{Acl, AuthId, Client, Error, Transaction, if_there, perms};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::io::Write;
 
 /// The format version, which is stored in every file.
 const FORMAT_VERSION: u32 = 1;
 
 #[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 struct ExportFile {
     quorate_export: u32,
     /// The path from which the nodes were exported.
@@ -31,6 +36,7 @@ struct ExportFile {
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 struct ExportedNode {
     /// The path relative to the root; empty for the root itself.
     path: String,
@@ -46,6 +52,7 @@ struct ExportedNode {
 }
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 struct ExportedAclEntry {
     /// The permissions as bits: 1 read, 2 write, 4 create, 8 delete, 16 admin.
     perms: i32,
@@ -65,15 +72,26 @@ impl ExportedNode {
     }
 
     /// The data; `None` if it is null.
-    fn data(&self) -> Result<Option<Vec<u8>>, CommandFailure> {
+    fn data(&self) -> Result<Option<Vec<u8>>, String> {
         match (&self.text, &self.base64) {
-            (Some(text), _) => Ok(Some(text.as_bytes().to_vec())),
-            (None, Some(base64)) => BASE64_STANDARD
-                .decode(base64)
-                .map(Some)
-                .map_err(|error| CommandFailure::Other(format!("{}: {error}", self.path))),
+            (Some(_), Some(_)) => Err("it has both text and base64".to_owned()),
+            (Some(text), None) => Ok(Some(text.as_bytes().to_vec())),
+            (None, Some(base64)) => {
+                BASE64_STANDARD.decode(base64).map(Some).map_err(|error| format!("base64: {error}"))
+            }
             (None, None) => Ok(None),
         }
+    }
+
+    fn check(&self) -> Result<(), String> {
+        if !self.path.is_empty() && (self.path == "/" || wire::validate_path(&self.path).is_err()) {
+            return Err("the path must be empty for the root, or look like /a/b".to_owned());
+        }
+        if self.acl.is_empty() {
+            return Err("the ACL is empty".to_owned());
+        }
+        self.acl.iter().try_for_each(ExportedAclEntry::check)?;
+        self.data().map(drop)
     }
 
     fn acl(&self) -> Vec<Acl> {
@@ -82,6 +100,56 @@ impl ExportedNode {
             id: AuthId::new(&entry.scheme, &entry.id),
         };
         self.acl.iter().map(entry).collect()
+    }
+}
+
+impl ExportedAclEntry {
+    /// Only the servers know which other schemes they have.
+    fn check(&self) -> Result<(), String> {
+        let ExportedAclEntry { perms, scheme, id } = self;
+        if !(0..=perms::ALL).contains(perms) {
+            return Err(format!("perms must be between 0 and {}, not {perms}", perms::ALL));
+        }
+        match (scheme.as_str(), id.split_once(':')) {
+            ("digest", Some((_, "x"))) => Err(format!(
+                "the password hash of {id:?} is hidden: export with the admin permission"
+            )),
+            ("world", _) if id != "anyone" => Err(format!("world:{id} must be world:anyone")),
+            ("digest", None) | ("", _) => Err(format!("{scheme}:{id} is not a valid identity")),
+            _ => Ok(()),
+        }
+    }
+}
+
+impl ExportFile {
+    fn parse(bytes: &[u8]) -> Result<ExportFile, String> {
+        let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
+        let export: ExportFile = serde_json::from_slice(bytes).map_err(|it| it.to_string())?;
+        if export.quorate_export != FORMAT_VERSION {
+            return Err(format!("not in the format {FORMAT_VERSION}"));
+        }
+        let mut paths = BTreeSet::new();
+        for node in &export.nodes {
+            node.check().map_err(|why| format!("node {:?}: {why}", node.path))?;
+            if !paths.insert(&node.path) {
+                return Err(format!("node {:?} occurs twice", node.path));
+            }
+        }
+        Ok(export)
+    }
+
+    /// The parents that the import needs, and has not created by then.
+    fn required_parents(&self) -> BTreeSet<&str> {
+        let (mut imported, mut required) = (BTreeSet::new(), BTreeSet::new());
+        for node in self.nodes.iter().filter(|node| !node.ephemeral) {
+            if let Some((parent, _)) = node.path.rsplit_once('/')
+                && !imported.contains(parent)
+            {
+                required.insert(parent);
+            }
+            imported.insert(node.path.as_str());
+        }
+        required
     }
 }
 
@@ -138,13 +206,19 @@ async fn read_subtree(
 pub(crate) async fn import(shell: &mut Shell, parsed: &ParsedLine) -> Result<(), CommandFailure> {
     let file = parsed.path_argument(0);
     let bytes = std::fs::read(file).map_err(|error| format!("{file}: {error}"))?;
-    let export: ExportFile =
-        serde_json::from_slice(&bytes).map_err(|error| format!("{file}: {error}"))?;
-    if export.quorate_export != FORMAT_VERSION {
-        return Err(CommandFailure::Other(format!("{file}: not in the format {FORMAT_VERSION}")));
-    }
+    let invalid = |why: String| format!("{file}: {why}; nothing was imported");
+    let export = ExportFile::parse(&bytes).map_err(invalid)?;
     let root = parsed.argument(1).unwrap_or(&export.root).to_owned();
+    if wire::validate_path(&root).is_err() {
+        return Err(invalid(format!("the root {root:?} is not a path")).into());
+    }
     let (client, overwrite) = (shell.client()?, parsed.has_flag("f"));
+    for parent in export.required_parents() {
+        let path = join_path(&root, parent);
+        if client.exists(&path).await.at_path(&path)?.is_none() {
+            return Err(invalid(format!("{path} is missing, or follows its children")).into());
+        }
+    }
     let (mut made, mut changed, mut left_out) = (0, 0, 0);
     for node in &export.nodes {
         if node.ephemeral {
