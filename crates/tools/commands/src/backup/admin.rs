@@ -52,7 +52,8 @@ pub(crate) fn fetch_exact_snapshot(
         }
         let begun = download_snapshot(response, &file)?;
         let summary = summarize(&file, begun)?;
-        let is_exact = summary.is_exact;
+        // ZooKeeper also records a wrong digest if it takes the snapshot during a multi.
+        let is_exact = summary.is_exact && !summary.has_wrong_digest;
         taken = Some(ReceivedSnapshot { path: file.clone(), summary });
         if is_exact {
             break;

@@ -28,6 +28,9 @@ pub(crate) struct ReceivedSnapshot {
 pub(crate) struct CopiedSnapshot {
     pub(crate) file: WrittenSnapshot,
     pub(crate) state: StateFingerprint,
+    /// Whether the source's znodes differ from its digest. They are still what the server serves,
+    /// and may be the only copy, so the file is complete.
+    pub(crate) is_suspect: bool,
 }
 
 /// Copies all of a snapshot that holds the exact state after `zxid`, in one pass.
@@ -99,7 +102,8 @@ pub(crate) fn copy_subtree(
             output.write(&item)?;
         }
     }
-    output.finish(source.summary.state.zxid, None)
+    let copy = output.finish(source.summary.state.zxid, None)?;
+    Ok(CopiedSnapshot { is_suspect: source.summary.has_wrong_digest, ..copy })
 }
 
 fn next_item<D: Disk>(reader: &mut SnapshotReader<D>) -> Result<SnapshotItem<'_>> {
@@ -218,21 +222,16 @@ impl<D: Disk> CheckedWriter<D> {
 
     /// `expected` is the server's digest, if the copy has all of its znodes.
     fn finish(mut self, zxid: Zxid, expected: Option<SnapshotDigest>) -> Result<CopiedSnapshot> {
-        self.checker.check(&SnapshotItem::End(SnapshotTrailer::default())).context(DAMAGED)?;
-        let SnapshotSummary { state, without_acl, .. } = self.checker.finish(Some(zxid));
+        let trailer = SnapshotTrailer { digest: expected, ..SnapshotTrailer::default() };
+        self.checker.check(&SnapshotItem::End(trailer)).context(DAMAGED)?;
+        let SnapshotSummary { state, without_acl, has_wrong_digest, .. } =
+            self.checker.finish(Some(zxid));
         if let Some(path) = without_acl {
             bail!("{DAMAGED}: the ACL of {path:?} is missing");
         }
         let digest = SnapshotDigest { zxid, version: TxnDigest::VERSION, tree: state.digest };
-        // A server that has applied no transaction yet has no digest. If the digests differ, the
-        // znodes are still what the server serves, and may be the only copy.
-        if expected.is_some_and(|it| it.zxid == zxid && it.tree != 0 && it != digest) {
-            eprintln!(
-                "quorate: warning: the znodes do not match the server's digest: take another \
-                 backup on another member"
-            );
-        }
-        Ok(CopiedSnapshot { file: self.writer.finish(Some(digest), Some(zxid))?, state })
+        let file = self.writer.finish(Some(digest), Some(zxid))?;
+        Ok(CopiedSnapshot { file, state, is_suspect: has_wrong_digest })
     }
 }
 

@@ -81,6 +81,9 @@ the backup has no sessions or ephemeral nodes, and container and TTL nodes becom
 
 `quorate restore` restores a backup. Exit codes: 0 done, 1 failure, 2 usage";
 
+const SUSPECT_TEXT: &str = "the znodes do not match the server's digest. The backup was written, \
+    but may have wrong data, and replaces no other: take another backup on another member";
+
 pub(crate) fn run(arguments: &BackupArguments) -> Result<()> {
     let is_piped = arguments.file.as_os_str() == "-";
     ensure!(
@@ -105,12 +108,15 @@ pub(crate) fn run(arguments: &BackupArguments) -> Result<()> {
         None => arguments.file.clone(),
     })?;
     let mut server = arguments.local.as_deref().map(connect).transpose()?;
-    let backup = VerifiedBackup::read_back(arguments.write_state(server.as_mut(), &target)?)?;
+    let copy = arguments.write_state(server.as_mut(), &target)?;
+    let is_suspect = copy.is_suspect;
+    let backup = VerifiedBackup::read_back(copy)?;
     let summary = &backup.summary;
     // A backup of a subtree neither replaces a whole one, nor counts as one in the metrics.
     let mut server = server.filter(|_| summary.state.partial.is_none());
     if let Some(retention) = &mut retention {
         match server.as_ref().and_then(|server| server.identity) {
+            _ if is_suspect => target.rename(retention.suspect_path()),
             Some(identity) => target.rename(retention.select_predecessors(summary, identity)),
             None => retention.check_successor(
                 summary,
@@ -127,12 +133,14 @@ pub(crate) fn run(arguments: &BackupArguments) -> Result<()> {
         copy_and_sync(&mut file, &stdout_file()?, &progress).context("stdout")?;
         drop(progress);
         eprintln!("quorate: {description}");
+        ensure!(!is_suspect, "{SUSPECT_TEXT}");
         server.iter_mut().for_each(LocalServer::report_stored);
         return Ok(());
     }
     let StoredBackup { path, already_existed } = target.store(&backup)?;
     let there = if already_existed { ", unchanged since an earlier backup" } else { "" };
     println!("{}: {description}{there}", path.display());
+    ensure!(!is_suspect, "{}: {SUSPECT_TEXT}", path.display());
     server.iter_mut().for_each(LocalServer::report_stored);
     retention.map_or(Ok(()), Retention::remove_old)
 }
@@ -142,8 +150,10 @@ fn stream_to_stdout(mut server: LocalServer) -> Result<()> {
     let incoming = server.request_snapshot()?;
     let (zxid, output) = (incoming.zxid, Stream::Output(Arc::new(stdout_file()?)));
     let writer = SnapshotWriter::create(output, Path::new("stdout"), zxid, Compression::None)?;
-    let CopiedSnapshot { file, state } = copy_exact(incoming.into_reader()?, writer, zxid)?;
+    let CopiedSnapshot { file, state, is_suspect } =
+        copy_exact(incoming.into_reader()?, writer, zxid)?;
     eprintln!("quorate: {}", describe(&state, file.len));
+    ensure!(!is_suspect, "{SUSPECT_TEXT}");
     server.report_stored();
     Ok(())
 }
@@ -166,9 +176,11 @@ impl BackupArguments {
         local: Option<&mut LocalServer>,
         target: &BackupDestination,
     ) -> Result<CopiedSnapshot> {
+        let mut is_suspect = false;
         let state = match (&self.from_data, &self.admin, &self.server) {
             (Some(data), _, _) => {
                 let mut state = self.read_from_files(data)?;
+                is_suspect = state.tree.has_digest_mismatch();
                 if self.path != "/" {
                     state = subtree::extract_subtree(&state, &self.path)?;
                 }
@@ -188,7 +200,8 @@ impl BackupArguments {
                 return self.copy_local(local.expect("the parser wants a source"), target);
             }
         };
-        snapshot::write(&state, target.temp_dir(), target.compression())
+        let copy = snapshot::write(&state, target.temp_dir(), target.compression())?;
+        Ok(CopiedSnapshot { is_suspect, ..copy })
     }
 
     fn copy_local(

@@ -43,7 +43,7 @@ pub(crate) struct StoredBackup {
 impl VerifiedBackup {
     /// # Errors
     /// On an I/O error, or if the file does not have the state that was written.
-    pub(crate) fn read_back(CopiedSnapshot { file, state }: CopiedSnapshot) -> Result<Self> {
+    pub(crate) fn read_back(CopiedSnapshot { file, state, .. }: CopiedSnapshot) -> Result<Self> {
         let summary = summarize(&file.path, Some(state.zxid))?;
         ensure!(summary.state == state, "{}: differs when read back", file.path.display());
         Ok(VerifiedBackup { path: file.path, size: file.len, summary })

@@ -96,6 +96,11 @@ impl Retention {
         compare_with_newest(future, new, is_from_files)
     }
 
+    /// The path for a backup that must not count as one. No job compares or removes such a file.
+    pub(crate) fn suspect_path(&self) -> PathBuf {
+        self.path.with_extension("suspect.gz")
+    }
+
     /// Removes the oldest backups. The new one always stays, even if the clock was set back.
     ///
     /// # Errors

@@ -238,7 +238,7 @@ pub(crate) fn write(
         sessions: walk.sessions.len(),
         partial: snapshot.partial.clone(),
     };
-    Ok(CopiedSnapshot { file: writer.finish(Some(digest), Some(zxid))?, state })
+    Ok(CopiedSnapshot { file: writer.finish(Some(digest), Some(zxid))?, state, is_suspect: false })
 }
 
 /// How many nodes are written between progress updates.

@@ -14,7 +14,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::path::Path;
 use storage::{SnapshotItem, SnapshotTrailer};
 use tree::{PartialBackupMarker, RestoreError, digest_of};
-use wire::{Acl, NodeRecord, OPEN_ACL_ID};
+use wire::{Acl, NodeRecord, OPEN_ACL_ID, TxnDigest};
 
 /// What tells the states in two snapshots apart.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -33,6 +33,8 @@ pub(crate) struct SnapshotSummary {
     pub(crate) state: StateFingerprint,
     /// Whether this is the exact state after one transaction.
     pub(crate) is_exact: bool,
+    /// Whether the server recorded another digest for this very state.
+    pub(crate) has_wrong_digest: bool,
     /// When a client last created or set one of the znodes.
     pub(crate) latest_mtime: i64,
     /// Whether there are znodes besides the root and `/zookeeper`.
@@ -113,6 +115,14 @@ impl SnapshotChecker {
         let position = Position::new(&self.trailer, self.summary.state.digest, begun, last);
         self.summary.state.zxid = position.zxid;
         self.summary.is_exact = position.is_exact;
+        // A server that has applied no transaction yet records the digest 0.
+        self.summary.has_wrong_digest = begun == Some(last)
+            && self.trailer.digest.is_some_and(|recorded| {
+                recorded.zxid == last
+                    && recorded.version == TxnDigest::VERSION
+                    && recorded.tree != 0
+                    && recorded.tree != self.summary.state.digest
+            });
         self.summary
     }
 

@@ -6,8 +6,8 @@ use crate::backup::subtree::extract_subtree;
 use crate::backup::summary::summarize;
 use base::{SessionId, Zxid};
 use std::path::{Path, PathBuf};
-use storage::{Compression, SnapshotWriter, StdDisk};
-use wire::{Acl, AuthId, NodeRecord, StatPersisted};
+use storage::{Compression, SnapshotDigest, SnapshotWriter, StdDisk};
+use wire::{Acl, AuthId, NodeRecord, StatPersisted, TxnDigest};
 
 const ZXID: Zxid = Zxid(9);
 /// The path, ACL id and owner of each znode. `/a/late` was deleted during the snapshot.
@@ -30,6 +30,10 @@ fn writer(dir: &Path, name: &str, compression: Compression) -> SnapshotWriter<St
 }
 
 fn write_source(dir: &Path, nodes: &[(&str, i64, i64)]) -> PathBuf {
+    write_source_with_digest(dir, nodes, 0)
+}
+
+fn write_source_with_digest(dir: &Path, nodes: &[(&str, i64, i64)], tree: u64) -> PathBuf {
     let mut writer = writer(dir, "source", Compression::None);
     writer.sessions([(SessionId(7), 100), (SessionId(8), 100)].into_iter()).unwrap();
     writer.begin_acls(3);
@@ -42,7 +46,8 @@ fn write_source(dir: &Path, nodes: &[(&str, i64, i64)]) -> PathBuf {
         let data = Some(path.as_bytes());
         writer.node(&NodeRecord { path: path.into(), data, acl_id, stat }).unwrap();
     }
-    writer.finish(None, Some(ZXID)).unwrap().path
+    let digest = SnapshotDigest { zxid: ZXID, version: TxnDigest::VERSION, tree };
+    writer.finish(Some(digest), Some(ZXID)).unwrap().path
 }
 
 fn assert_same(copy: &CopiedSnapshot, expected: &TreeSnapshot) {
@@ -80,6 +85,21 @@ fn a_copy_has_the_state_of_its_source() {
     assert_same(&part, &extract_subtree(&whole, "/a").unwrap());
     let bytes = std::fs::read(part.file.path).unwrap();
     assert!(!String::from_utf8_lossy(&bytes).contains("secret2"));
+}
+
+#[test]
+fn a_copy_is_suspect_if_the_server_has_another_digest() {
+    let dir = tempfile::tempdir().unwrap();
+    let right = summarize(&write_source(dir.path(), &NODES), None).unwrap().state.digest;
+    for (digest, is_suspect) in [(0, false), (right, false), (right + 1, true)] {
+        let dir = tempfile::tempdir().unwrap();
+        let path = write_source_with_digest(dir.path(), &NODES, digest);
+        let whole = copy_whole(dir.path(), &path).unwrap();
+        assert_eq!((whole.is_suspect, whole.state.digest), (is_suspect, right));
+        let received = ReceivedSnapshot { summary: summarize(&path, Some(ZXID)).unwrap(), path };
+        let part = copy_subtree(&received, writer(dir.path(), "part", Compression::None), "/a");
+        assert_eq!(part.unwrap().is_suspect, is_suspect);
+    }
 }
 
 #[test]

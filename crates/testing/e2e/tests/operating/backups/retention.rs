@@ -68,6 +68,38 @@ fn retention_assumes_that_an_unreadable_backup_has_data() -> Result<()> {
 }
 
 #[test]
+fn a_backup_that_does_not_match_its_digest_is_kept_and_replaces_nothing() -> Result<()> {
+    let (server, scratch) = (Server::start(ServerKind::QUORATE, config())?, tempfile::tempdir()?);
+    let (dir, copy) = (scratch.path().join("backups"), scratch.path().join("copy"));
+    std::fs::create_dir(&dir)?;
+    play(server.address(), FIRST)?;
+    let (to, sound) = (dir.to_string_lossy(), format!("--server={}", server.address()));
+    run("backup", &[&to, "--keep=2", &sound], "")?;
+    let first = dir.read_dir()?.next().context("a backup")??.path();
+
+    // The copy has another value than the server had, and valid checksums.
+    play(server.address(), "create /value original\ncreate /after\n")?;
+    copy_directory(&server.data_directory(), &copy)?;
+    let log = copy.join("version-2/log.1");
+    let mut bytes = std::fs::read(&log)?;
+    let at = bytes.windows(8).position(|it| it == b"original").context("the value")?;
+    bytes[at] ^= 1;
+    std::fs::write(&log, bytes)?;
+    let (log, saved) = (log.to_string_lossy(), format!("{}.saved", copy.display()));
+    run("inspect", &["repair", &log, "--fix-checksums", "--backup-to", &saved], "")?;
+    let wrong = format!("--from-data={}", copy.display());
+    is_refused("backup", &[&to, "--keep=1", &wrong], "do not match the server's digest")?;
+    ensure!(first.exists() && dir.read_dir()?.count() == 2);
+
+    // The next good backup is the second one that counts.
+    run("backup", &[&to, "--keep=2", &sound], "")?;
+    ensure!(first.exists() && dir.read_dir()?.count() == 3);
+    let named = format!("{to}/named");
+    is_refused("backup", &[&named, &wrong], "do not match the server's digest")?;
+    run("restore", &[&named, "--data-dir", &format!("{named}.data")], "").map(drop)
+}
+
+#[test]
 fn a_forgotten_log_directory_is_reported() -> Result<()> {
     let (logs, scratch) = (tempfile::tempdir()?, tempfile::tempdir()?);
     let (to, logs) = (scratch.path().to_string_lossy(), logs.path().to_string_lossy());
