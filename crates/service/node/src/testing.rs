@@ -61,7 +61,7 @@ pub(crate) fn journal_with_text_store(
     texts: Option<Arc<dyn ConfigTextStore>>,
 ) -> MemberJournal<SimulatedDisk> {
     let options = LogOptions { preallocation: 4096, ..LogOptions::default() };
-    let log = TxnLog::new(disk.clone(), dirs().logs(), options);
+    let log = TxnLog::of_server(disk.clone(), &dirs(), options);
     let (disk, dirs, read) = (disk.clone(), dirs(), ReadOptions::default());
     MemberJournal::of_member(log, MemberStateFiles { disk, dirs, read, texts })
 }

@@ -5,6 +5,7 @@ mod certificates;
 pub(crate) mod check;
 pub(crate) mod configuration;
 pub(crate) mod engine;
+pub(crate) mod missing_data;
 pub(crate) mod pool;
 pub(crate) mod start_error;
 #[cfg_attr(not(feature = "kerberos"), path = "settings/tickets_absent.rs")]

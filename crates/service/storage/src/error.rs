@@ -91,14 +91,21 @@ pub enum Error {
         .0.display()
     )]
     LogsAmongSnapshots(PathBuf),
-    /// A member has snapshots, but its log directory is missing.
+    /// A server has snapshots, but the log that continued them is gone.
     #[error(
-        "{}: missing, although snapshots exist: writes acknowledged after the last snapshot are \
-         lost, and this member must not vote: correct dataLogDir, or move all but myid out of \
-         dataDir and let the member synchronize",
-        .0.display()
+        "{}: the log is missing, and with it the writes after the last snapshot: mount its volume, \
+         or correct dataLogDir. If the log is lost and the other members have a quorum, move all \
+         but myid out of dataDir, and let this member synchronize. If no copy is left, accept the \
+         loss with `quorate restore {} ZOO_CFG`, or restore a newer backup",
+        logs.display(),
+        snapshot.display()
     )]
-    LostLogs(PathBuf),
+    LostLogs {
+        /// The directory in which the log should be.
+        logs: PathBuf,
+        /// The newest snapshot.
+        snapshot: PathBuf,
+    },
     /// There are logs but no snapshot, which means that the snapshot was lost.
     #[error(
         "{}: no snapshot found, but there are log entries: restore a snapshot, or set \

@@ -23,6 +23,7 @@ mod error;
 mod interim;
 pub mod journal;
 mod log;
+mod log_marker;
 #[cfg(unix)]
 mod machine;
 mod markers;
@@ -53,6 +54,7 @@ pub use log::{
     PreallocationJob, PreallocationResult, ReadOptions, SyncJob, SyncJobResult, TxnLog,
     last_logged, padded_size, read_entries, record_checksum, truncate_log,
 };
+pub use log_marker::{check_log_exists, refuse_snapshots_without_log, update_log_marker};
 #[cfg(unix)]
 pub use machine::{DirLock, LockError, StdDisk, StdFile, first_dir_sync_failure};
 pub use markers::{INITIALIZE, has_database_marker, is_database_lost, mark_database, mark_lost};

@@ -11,6 +11,7 @@
 
 use crate::epoch::{highest_epoch, write_text};
 use crate::error::IoPathContext;
+use crate::log_marker::refuse_snapshots_without_log;
 use crate::names::{DataDirs, list_snapshots};
 use crate::{Disk, Error};
 use std::path::PathBuf;
@@ -37,7 +38,7 @@ pub fn is_database_lost<D: Disk>(disk: &D, dirs: &DataDirs) -> Result<bool, Erro
         return Ok(is_marked || (has_dir && highest_epoch(disk, &snapshots)? > 0));
     }
     if is_marked && !disk.exists(&logs).at(&logs)? {
-        return Err(Error::LostLogs(logs));
+        refuse_snapshots_without_log(disk, dirs)?;
     }
     Ok(false)
 }
@@ -148,7 +149,7 @@ mod tests {
         disk.install(&path_in_dir("snapshot.5"), b"");
         assert!(!is_database_lost(&disk, &dirs).unwrap(), "nothing shows that logs existed");
         mark_database(&disk, &dirs).unwrap();
-        assert!(matches!(is_database_lost(&disk, &dirs), Err(Error::LostLogs(_))));
+        assert!(matches!(is_database_lost(&disk, &dirs), Err(Error::LostLogs { .. })));
         make_dir(&disk, &dirs.logs()).unwrap();
         assert!(!is_database_lost(&disk, &dirs).unwrap());
     }

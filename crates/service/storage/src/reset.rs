@@ -20,6 +20,7 @@ mod tests;
 use crate::directories::remove_if_present;
 use crate::error::IoPathContext;
 use crate::log::remove_after;
+use crate::log_marker::prepare_log_removal;
 use crate::names::{SPARE_LOG_NAME, is_unfinished, list_logs, list_snapshots};
 use crate::{
     DataDirs, Disk, Error, LogReader, ReadOptions, Recovery, RecoveryOptions, RestoreError,
@@ -179,6 +180,7 @@ fn remove_records_after<D: Disk>(
     {
         remove_snapshots(disk, dirs, |zxid| zxid > base)?;
     }
+    prepare_log_removal(disk, dirs, |log| log.first > to)?;
     remove_after(disk, &dirs.logs(), to, read)
 }
 
@@ -207,6 +209,7 @@ fn is_log_readable_after<D: Disk>(
 fn remove_all_but_snapshot<D: Disk>(disk: &D, dirs: &DataDirs, at: Zxid) -> Result<(), Error> {
     remove_unfinished_snapshots(disk, &dirs.snapshots())?;
     remove_snapshots(disk, dirs, |zxid| zxid != at)?;
+    prepare_log_removal(disk, dirs, |_| true)?;
     let logs = dirs.logs();
     for log in list_logs(disk, &logs)?.iter().rev() {
         remove_if_present(disk, &log.path)?;

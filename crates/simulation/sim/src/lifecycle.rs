@@ -337,7 +337,7 @@ impl World {
         if self.options.is_logless_observer(machine.node) {
             return MemberJournal::of_memory(self.journal_files(member));
         }
-        let log = TxnLog::new(machine.disk.clone(), machine.dirs.logs(), self.log_options());
+        let log = TxnLog::of_server(machine.disk.clone(), &machine.dirs, self.log_options());
         if !among_others {
             return MemberJournal::new(log);
         }

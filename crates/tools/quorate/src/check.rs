@@ -2,7 +2,7 @@
 //! whether the data and the clients fit the server's limits. It listens on no port, takes no lock
 //! and writes nothing, so it can be used while the server is running.
 //!
-//! Only the settings go to stdout, and only the configuration decides the exit code.
+//! Only the settings go to stdout, and the limits never change the exit code.
 
 mod capacity;
 mod ports;

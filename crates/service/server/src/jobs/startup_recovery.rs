@@ -5,7 +5,7 @@ use crate::driver::read_request::DiskReadRequest;
 use crate::service::disk_reader::DiskReader;
 use crate::settings::Settings;
 use crate::settings::configuration::DynamicConfigWriter;
-use crate::settings::engine;
+use crate::settings::{engine, missing_data};
 use crate::status::counters::millis;
 use base::Zxid;
 use broadcast::{LogFormat, RecoveredJournal};
@@ -54,6 +54,7 @@ pub(crate) fn recover<D: Disk>(
     if settings.is_diskless() {
         return Ok(diskless_initial_state(settings));
     }
+    missing_data::check_both_dirs(disk, settings)?;
     let started = Instant::now();
     let mut loaded = started;
     let (dirs, options) = (settings.dirs(), settings.recovery_options());
@@ -200,7 +201,7 @@ where
     D: Disk + Send + Sync + 'static,
 {
     let dirs = settings.dirs();
-    let log = TxnLog::new(disk.clone(), dirs.logs(), settings.log_options());
+    let log = TxnLog::of_server(disk.clone(), &dirs, settings.log_options());
     let ensemble = settings.config.ensemble.as_ref();
     let texts = ensemble.and_then(|ensemble| DynamicConfigWriter::new(disk.clone(), ensemble));
     let texts = texts.map(|texts| Arc::new(texts) as Arc<dyn ConfigTextStore>);

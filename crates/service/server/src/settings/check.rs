@@ -4,6 +4,7 @@
 use crate::settings::Settings;
 use crate::settings::configuration;
 use crate::settings::engine;
+use crate::settings::missing_data;
 use crate::settings::start_error::StartError;
 use crate::settings::tickets;
 use config::{Config, TlsMode};
@@ -27,6 +28,8 @@ pub fn check_startup(config: &Config) -> Vec<StartError> {
         settings.peer_settings().map(drop),
         settings.member_config().map(drop).map_err(StartError::from),
         engine::check_data_matches_engine(&StdDisk, &settings).map_err(StartError::from),
+        missing_data::check_both_dirs(&StdDisk, &settings)
+            .map_err(|error| StartError::Recover(error.into())),
     ];
     let mut errors: Vec<StartError> = results.into_iter().filter_map(Result::err).collect();
     for dir in dirs {

@@ -123,7 +123,7 @@ fn storage_exit_code(error: &storage::Error) -> u8 {
     use storage::Error;
     match error {
         Error::MissingDir(_)
-        | Error::LostLogs(_)
+        | Error::LostLogs { .. }
         | Error::SnapshotsAmongLogs(_)
         | Error::LogsAmongSnapshots(_) => 3,
         Error::Io { source, .. } if source.kind() == io::ErrorKind::PermissionDenied => 3,

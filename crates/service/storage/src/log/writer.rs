@@ -15,7 +15,7 @@ use super::preallocation::{PreallocatedFile, PreallocationState, make_spare};
 use super::{HEADER_SIZE, PREFIX_SIZE, TRAILER, record_checksum};
 use crate::error::IoPathContext;
 use crate::names::{BEGUN_LOG_NAME, log_name};
-use crate::{Disk, DiskFile, Error};
+use crate::{DataDirs, Disk, DiskFile, Error, log_marker};
 use base::Zxid;
 use jute::Encode;
 use std::path::PathBuf;
@@ -52,6 +52,10 @@ impl Default for LogOptions {
 pub struct TxnLog<D: Disk> {
     pub(crate) disk: D,
     pub(super) dir: PathBuf,
+    /// The directories of the server whose log this is; `None` for a copy of records.
+    server_dirs: Option<DataDirs>,
+    /// Whether the marker is known to be durable.
+    is_marked: bool,
     pub(super) options: LogOptions,
     pub(super) current: Option<CurrentLogFile<D::File>>,
     pub(super) preallocation_state: PreallocationState<D::File>,
@@ -79,6 +83,8 @@ impl<D: Disk> TxnLog<D> {
         TxnLog {
             disk,
             dir: dir.into(),
+            server_dirs: None,
+            is_marked: false,
             options,
             current: None,
             preallocation_state: PreallocationState::default(),
@@ -92,6 +98,12 @@ impl<D: Disk> TxnLog<D> {
             cut_files: 0,
             failed: false,
         }
+    }
+
+    /// Like [`TxnLog::new`], for a server's own log. Before the first record, it records beside the
+    /// snapshots that it exists: see [`check_log_exists`](crate::check_log_exists).
+    pub fn of_server(disk: D, dirs: &DataDirs, options: LogOptions) -> TxnLog<D> {
+        TxnLog { server_dirs: Some(dirs.clone()), ..TxnLog::new(disk, dirs.logs(), options) }
     }
 
     /// Appends a record. `payload` consists of a header, a body and an optional digest, and must
@@ -193,6 +205,8 @@ impl<D: Disk> TxnLog<D> {
     /// Forgets the records appended after `to`, so that they are never reported as durable.
     pub(crate) fn forget_after(&mut self, to: Zxid) {
         self.cut_files = self.files;
+        // The marker was removed if no log file is left.
+        self.is_marked = false;
         self.last_appended = self.last_appended.min(Some(to));
         self.last_synced = self.last_synced.min(Some(to));
     }
@@ -331,6 +345,12 @@ impl<D: Disk> TxnLog<D> {
             self.next_file_zxid = None;
         }
         let Some(current) = &mut self.current else { return Ok(()) };
+        if !self.is_marked {
+            if let Some(dirs) = &self.server_dirs {
+                log_marker::write_marker(&self.disk, dirs)?;
+            }
+            self.is_marked = true;
+        }
         assert!(current.synced <= current.position, "synced records are never overwritten");
         let end = current.position + self.buffer.len() as u64;
         current.extend_padding(&self.disk, end, self.options.preallocation)?;

@@ -7,6 +7,7 @@ use crate::log::{
     LogAnomaly, LogReader, LogRecord, LogWriterState, ReadOptions, sync_recovered_files,
     trim_log_padding,
 };
+use crate::log_marker::prepare_log_removal;
 use crate::names::SnapshotFile;
 use crate::reset::NullTarget;
 use crate::snapshot::{SnapshotItem, SnapshotReader, SnapshotTrailer, is_removed};
@@ -318,6 +319,10 @@ impl<D: Disk> Recovery<D> {
         let (begun, empty): (Vec<_>, Vec<_>) =
             reader.scanned_files().iter().cloned().partition(|file| !file.is_empty());
         sync_recovered_files(&self.disk, &logs, &begun)?;
+        prepare_log_removal(&self.disk, &self.dirs, |log| {
+            empty.iter().any(|file| file.path == log.path)
+                || anomalies.contains(&LogAnomaly::Unbegun(log.path.clone()))
+        })?;
         repair_log_files(&self.disk, &logs, &anomalies)?;
         // Remove empty files. An empty file is named after the zxid of a record that was never
         // written, and the next record may have a lower zxid than that.

@@ -6,6 +6,7 @@ mod changes;
 mod disks;
 mod founding;
 mod lost_commits;
+mod lost_logs;
 mod observers;
 mod operator;
 mod orders;

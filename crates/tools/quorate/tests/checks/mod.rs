@@ -267,6 +267,7 @@ fn advised_memory_suffices_and_the_files_stay_unchanged() {
 #[test]
 fn what_cannot_be_checked_is_named_and_changes_no_exit_code() {
     let mut fixture = Fixture::start(None, "4lw.commands.whitelist=srvr");
+    drop(fixture.runtime.block_on(fixture.connect()));
     let running = format!("--running {}", fixture.address);
     let log = fixture.check(&running);
     for word in ["mntr", "cons", "wchs"] {
@@ -275,6 +276,8 @@ fn what_cannot_be_checked_is_named_and_changes_no_exit_code() {
     assert_line(&log, &["watches are not checked"]);
     assert_line(&log, &["memory: ", "add --set quorate.memoryBudget"]);
     assert_line(&fixture.check(""), &["not checked: add --running"]);
+    // ZooKeeper's data does not record that it has a log.
+    std::fs::remove_file(fixture.dir.path().join("data/version-2/quorate.has-log")).unwrap();
     assert_line(&fixture.check("--set dataLogDir=none"), &["WARN", "the log is not checked"]);
     fixture.kill();
     std::fs::write(fixture.dir.path().join("data/version-2/snapshot.0"), b"damaged\0\0\0\x01/")
