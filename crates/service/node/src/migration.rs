@@ -28,6 +28,7 @@ mod history;
 mod marker;
 mod new_ensemble;
 mod past_log;
+pub mod pending_epoch;
 mod rank;
 mod restore;
 mod restore_epoch;
@@ -195,6 +196,13 @@ pub enum MigrateError {
         /// The zxid of the entry.
         at: Zxid,
     },
+    /// The data comes from `restore --data-dir`. The other engines could not move it to its epoch.
+    #[error(
+        "{}: no server has started since `restore --data-dir`, so a migration could issue zxids \
+         again: set the engine in zoo.cfg, and run `quorate restore FILE ZOO_CFG` instead",
+        .0.display()
+    )]
+    PendingEpoch(PathBuf),
     /// Raft's term is too high for a ZooKeeper epoch.
     #[error("term {0} is too high for a ZooKeeper epoch")]
     Term(u64),
@@ -253,6 +261,10 @@ impl EngineMigration {
             return Err(MigrateError::TargetInUse { dir, engine: to });
         }
         let source = from.unwrap_or(&self.dirs).other_engine_with_data(disk, to)?;
+        let source_dirs = from.unwrap_or(&self.dirs).of(source);
+        if pending_epoch::read(disk, &source_dirs)?.is_some() {
+            return Err(MigrateError::PendingEpoch(source_dirs.snapshots()));
+        }
         let source = self.read_source(disk, source, from, ReadStrictness::Strict)?;
         let number = self.dirs.unused_archive_number(disk)?;
         let marker = MigrationMarker { to, number };

@@ -7,6 +7,7 @@ mod tree_restorer;
 pub(crate) use tree_restorer::TreeRestorer;
 
 use crate::journal::{LoadedSlotJournal, load_slots};
+use crate::migration::pending_epoch;
 use crate::recent::RecentEntryLimits;
 use crate::snapshot::{SnapshotOptions, SnapshotTask};
 use base::{Lsn, SessionId, Zxid};
@@ -138,10 +139,11 @@ pub fn recover_with_progress<D: Disk>(
 ) -> Result<RecoveredStandalone, RecoverError> {
     let mut restorer = TreeRestorer::new(tree, RecentEntryLimits::NONE, snapshot_loaded);
     let report = replay_txn_log(disk, dirs, options, &mut restorer)?;
-    let (tree, _) = restorer.finish();
+    let (mut tree, _) = restorer.finish();
     if report.outcome != DataDirState::Restored {
         SnapshotTask::take(disk.clone(), &dirs.snapshots(), &tree, snapshot)?;
     }
+    pending_epoch::apply_to_standalone(disk, dirs, &mut tree, snapshot)?;
     Ok(RecoveredStandalone { tree, restored: report })
 }
 
@@ -179,6 +181,7 @@ pub fn recover_member<D: Disk>(
         storage::mark_database(disk, dirs)?;
     }
     let last = report.last;
+    pending_epoch::apply_to_member(disk, dirs, last)?;
     let epochs = storage::load_epochs(disk, &dirs.snapshots(), last)?;
     let (accepted, current) = (epochs.accepted, epochs.current);
     let durable = DurableEpochs { accepted, current, last, is_lost, recent };

@@ -92,7 +92,8 @@ impl World {
             storage::make_dir(machine.disk.inner(), &migration.dirs.member.data)
                 .expect("the disk works");
             let old_epoch = migration.dirs.latest_epoch(machine.disk.inner());
-            RestoreEpochRule::new(backup.last_zxid(), old_epoch).check(epoch).map_err(refusal)?;
+            let rule = RestoreEpochRule::new(backup.last_zxid(), BACKUP_TIME, old_epoch);
+            rule.check(epoch).map_err(refusal)?;
             let restored = migration.restore(
                 machine.disk.inner(),
                 (engine, &origin),
@@ -116,7 +117,7 @@ impl World {
     /// ones are much more frequent than real ones.
     fn restore_command_time(&self) -> WallTime {
         let elapsed_ms = self.now.as_millis() as i64 * RESTORE_CLOCK_SPEED;
-        WallTime(RestoreEpochRule::CLOCK_START.0 + elapsed_ms)
+        WallTime(BACKUP_TIME.0 + elapsed_ms)
     }
 
     fn forget_history(&mut self, first: Zxid) -> StepResult {
@@ -128,9 +129,9 @@ impl World {
 
 /// Chooses the epoch as the command does on a member with a new disk.
 fn choose_epoch(backup: Zxid, now: WallTime) -> Result<u32, Violation> {
-    let rule = RestoreEpochRule::new(backup, 0);
-    rule.check_choice(None, now).map_err(refusal)?;
-    rule.choose(None, now).ok_or_else(|| refusal("the backup's epoch is ahead of the clock"))
+    let (epoch, _) =
+        RestoreEpochRule::new(backup, BACKUP_TIME, 0).choose(None, now).map_err(refusal)?;
+    Ok(epoch)
 }
 
 fn refusal(reason: impl ToString) -> Violation {
@@ -150,5 +151,7 @@ fn copy_tree(tree: &Tree, machine: &SimMachine) -> Tree {
     copy.finish(walk.start).expect("a walk lists the root")
 }
 
+/// The time of the backup, on the clock of the restore command.
+const BACKUP_TIME: WallTime = WallTime(0);
 /// How many times faster than the simulated time the clock of the restore command runs.
 const RESTORE_CLOCK_SPEED: i64 = 100;

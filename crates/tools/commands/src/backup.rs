@@ -41,7 +41,7 @@ pub(crate) mod transactions;
 
 pub use create::BackupArguments;
 pub use destination::remove_unfinished_files;
-pub use new_ensemble::InitialState;
+pub use new_ensemble::{InitialState, wait_for_epoch};
 pub use restore::RestoreArguments;
 pub(crate) use stream::stdout_file;
 pub(crate) use subtree::SERVERS_OWN;

@@ -8,13 +8,13 @@ use crate::config_sources;
 use crate::serve::{BAD_CONFIG, EXIT_FAILURE, fail};
 use base::WallTime;
 use clap::Args;
-use commands::backup::RestoreArguments;
+use commands::backup::{RestoreArguments, wait_for_epoch};
 use config::Config;
 use jiff::Timestamp;
 use server::{
     MigrationError, RestoreEpochError, RestoreEpochRule, RestoreOrigin, RestoreTarget, StdDisk,
 };
-use std::io::{ErrorKind, IsTerminal, stderr};
+use std::io::ErrorKind;
 use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -48,11 +48,6 @@ pub(crate) struct Arguments {
     /// been down for longer than maxSessionTimeout
     #[arg(long, conflicts_with_all = ["data_dir", "server"])]
     no_wait: bool,
-    /// The upper 32 bits of the new zxids, which must exceed those of the lost ensemble. From
-    /// 2097152 on, zxids exceed 2^53, which JavaScript cannot represent [default: the seconds since
-    /// 2026]
-    #[arg(long, value_name = "N", conflicts_with_all = ["data_dir", "server"])]
-    epoch: Option<u32>,
 }
 
 /// An exit code and its reason.
@@ -93,10 +88,10 @@ fn restore_member(arguments: &Arguments, file: &Path) -> Result<(), Failure> {
     let mut backup = backup.map_err(|error| refusal(&format!("{error:#}")))?;
     let backup_hash = short_hash(&backup.fingerprint());
     let ensemble_hash = short_hash(&shared_settings(&config));
-    let rule = RestoreEpochRule::new(backup.zxid(), target.dirs().latest_epoch(&StdDisk));
+    let rule = backup.epoch_rule(target.dirs().latest_epoch(&StdDisk));
     let token = if let Some(token) = arguments.token {
         check_token(&token, backup_hash, ensemble_hash)?;
-        if arguments.epoch.is_some_and(|epoch| epoch != token.origin.epoch) {
+        if arguments.common.epoch.is_some_and(|epoch| epoch != token.origin.epoch) {
             return Err(refusal("the first member was restored with another --epoch"));
         }
         if target.dirs().has_restored(&StdDisk, &token.origin)? {
@@ -194,47 +189,14 @@ fn choose_origin(
     rule: RestoreEpochRule,
 ) -> Result<RestoreOrigin, Failure> {
     check_others_are_stopped(target)?;
-    rule.check_choice(arguments.epoch, now())?;
-    warn_of_large_zxids(arguments, rule);
+    // A bad --epoch or clock is refused before the wait.
+    rule.choose(arguments.common.epoch, now())?;
     if !arguments.no_wait {
         wait_for_old_sessions(config.sessions.timeout_max);
         check_others_are_stopped(target)?;
     }
-    loop {
-        let time = now();
-        if let Some(epoch) = rule.choose(arguments.epoch, time) {
-            return Ok(RestoreOrigin { epoch, identity: server::random_number()?, time });
-        }
-        sleep(Duration::from_millis(200));
-    }
-}
-
-/// Zxids never go back, so the operator must learn this while the restore can still be stopped. A
-/// question would hang the scripts that run under a terminal, as with `ssh -t`.
-fn warn_of_large_zxids(arguments: &Arguments, rule: RestoreEpochRule) {
-    let known = rule.known_epoch();
-    let epoch = rule.choose(arguments.epoch, now()).unwrap_or(known + 1);
-    if epoch < LARGE_EPOCH_MIN {
-        return;
-    }
-    eprintln!(
-        "quorate: the new zxids will exceed 2^53, and that cannot be undone. Programs that read \
-         zxids or Consul's indexes as floating-point numbers, as JavaScript does, will confuse them."
-    );
-    if known + 1 >= LARGE_EPOCH_MIN {
-        eprintln!("quorate: no smaller --epoch is safe: the old data already has epoch {known}.");
-        return;
-    }
-    eprintln!(
-        "quorate: to avoid that, interrupt this command, and pass --epoch N, far below \
-         {LARGE_EPOCH_MIN}. That is safe only if N exceeds the epoch (the upper 32 bits) of every \
-         zxid that clients have seen, also after earlier restores. The backup and this member's data \
-         have reached epoch {known}, but the lost ensemble may have gone further."
-    );
-    if arguments.no_wait && arguments.epoch.is_none() && stderr().is_terminal() {
-        eprintln!("quorate: continuing in {} s", READING_TIME.as_secs());
-        sleep(READING_TIME);
-    }
+    let epoch = wait_for_epoch(rule, arguments.common.epoch)?;
+    Ok(RestoreOrigin { epoch, identity: server::random_number()?, time: now() })
 }
 
 fn check_others_are_stopped(target: &RestoreTarget) -> Result<(), Failure> {
@@ -276,7 +238,3 @@ fn refusal(reason: &str) -> Failure {
 }
 
 const EXIT_RUNNING: u8 = 3;
-/// The first epoch whose zxids exceed 2^53, above which a floating-point number skips integers.
-const LARGE_EPOCH_MIN: u32 = 1 << (53 - 32);
-/// How long an operator has to react to a warning, if the command does not wait anyway.
-const READING_TIME: Duration = Duration::from_secs(15);

@@ -185,7 +185,8 @@ fn advance_zxid(
 ) -> Result<(), MigrateError> {
     let of_end = match source.summary.end {
         LastLogPosition::Epoch(epoch) => epoch.cast_unsigned(),
-        LastLogPosition::Entry { term, .. } => term,
+        // Only ZAB's epochs appear in zxids. Totem's terms would soon take them above 2^53.
+        LastLogPosition::Entry { .. } => 0,
     };
     let epoch = of_end.max(source.summary.zxid.epoch().into()) + zab::RECOVERY_EPOCHS_SKIPPED;
     let number = i32::try_from(epoch).map_err(|_| MigrateError::Term(epoch))?;

@@ -1,13 +1,14 @@
 //! Restores a backup into an empty data directory, from which a server can then start.
 //!
-//! Each member runs this without a token, so the new identity and epoch are derived from the backup.
+//! Each member runs this without a token, so the new identity and the snapshot are derived from the
+//! backup. [`pending_epoch`] keeps the zxids rising over several restores.
 
-use crate::backup::InitialState;
 use crate::backup::snapshot::{TreeSnapshot, write};
-use anyhow::{Result, bail, ensure};
+use crate::backup::{InitialState, wait_for_epoch};
+use anyhow::{Result, ensure};
 use base::WallTime;
 use node::EngineKind;
-use node::migration::{EngineDirs, RestoreEpochRule, RestoreOrigin};
+use node::migration::{EngineDirs, RestoreOrigin, pending_epoch};
 use std::path::Path;
 use storage::{Compression, DataDirs, DirLock, Disk, StdDisk, make_dir, mark_lost};
 
@@ -19,6 +20,7 @@ pub(crate) fn install_snapshot(
     mut state: InitialState,
     data: &Path,
     log: Option<&Path>,
+    requested_epoch: Option<u32>,
 ) -> Result<()> {
     let mut dirs = DataDirs { data: data.to_owned(), log: log.unwrap_or(data).to_owned() };
     let _locks = DirLock::take_all(&mut dirs, true)?;
@@ -37,10 +39,13 @@ pub(crate) fn install_snapshot(
     }
     make_dir(&StdDisk, &snapshots)?;
     make_dir(&StdDisk, &logs)?;
-    let (zxid, time) = (state.zxid(), WallTime(state.snapshot.latest_mtime()));
-    let Some(epoch) = RestoreEpochRule::epoch_from_backup_alone(zxid) else {
-        bail!("the backup's epoch is too high");
-    };
+    let (zxid, time) = (state.snapshot.zxid, WallTime(state.snapshot.latest_mtime()));
+    let rule = state.epoch_rule(0);
+    let chosen = wait_for_epoch(rule, requested_epoch)?;
+    let epoch = requested_epoch.unwrap_or(rule.epoch_from_backup_alone());
+    if chosen > epoch {
+        pending_epoch::write(&StdDisk, &dirs, chosen)?;
+    }
     let identity = base::Rng::new(state.snapshot.tree.digest() ^ zxid.0.cast_unsigned()).next_u64();
     let origin = RestoreOrigin { epoch, identity, time };
     let summary = state.prepare(&origin);
@@ -52,12 +57,17 @@ pub(crate) fn install_snapshot(
     // again.
     mark_lost(&StdDisk, &dirs, false)?;
     println!("{}: {summary}", path.display());
+    if chosen > epoch {
+        println!(
+            "Quorate moves on to epoch {chosen} when it starts. ZooKeeper does not: if you have \
+             restored this backup before, restore all its members with --epoch {chosen}."
+        );
+    }
     eprintln!("quorate: {UNCHECKED}");
     Ok(())
 }
 
 const UNCHECKED: &str = "--data-dir cannot check that the old members and their sessions have ended, \
-    nor that all members get this backup. If you have restored since this backup was taken, zxids \
-    repeat, and old logs in a dataLogDir undo the restore. `quorate restore FILE ZOO_CFG` has none of \
-    these limits";
+    nor that all members get this backup. Old logs in a dataLogDir can undo the restore. \
+    `quorate restore FILE ZOO_CFG` has none of these limits";
 const VERSION_DIR: &str = "version-2";

@@ -1,8 +1,10 @@
 //! A backup on its way to becoming the first state of a new ensemble.
 
 use crate::backup::snapshot::{TreeSnapshot, node_count};
-use base::Zxid;
-use node::migration::RestoreOrigin;
+use base::WallTime;
+use jiff::Timestamp;
+use node::migration::{RestoreEpochError, RestoreEpochRule, RestoreOrigin};
+use std::time::Duration;
 use tree::Tree;
 
 /// A verified backup.
@@ -13,10 +15,10 @@ pub struct InitialState {
 }
 
 impl InitialState {
-    /// The last transaction in the backup.
+    /// The rule for a member whose old data has reached the epoch `old_data`.
     #[must_use]
-    pub fn zxid(&self) -> Zxid {
-        self.snapshot.zxid
+    pub fn epoch_rule(&self, old_data: u32) -> RestoreEpochRule {
+        RestoreEpochRule::new(self.snapshot.zxid, WallTime(self.snapshot.latest_mtime()), old_data)
     }
 
     /// A text that is equal on members that restore the same state.
@@ -61,6 +63,26 @@ impl InitialState {
     pub fn into_tree(self) -> Tree {
         self.snapshot.tree
     }
+}
+
+/// Chooses the epoch by this machine's clock, and waits until it may be used.
+///
+/// # Errors
+/// As for [`RestoreEpochRule::choose`].
+pub fn wait_for_epoch(
+    rule: RestoreEpochRule,
+    requested: Option<u32>,
+) -> Result<u32, RestoreEpochError> {
+    let now = WallTime(Timestamp::now().as_millisecond());
+    let (epoch, ready) = rule.choose(requested, now)?;
+    if epoch >= RestoreEpochRule::LARGE_EPOCH_MIN {
+        eprintln!(
+            "quorate: with epoch {epoch}, zxids exceed 2^53. Programs that read zxids or Consul's \
+             indexes as floating-point numbers, as JavaScript does, will confuse them"
+        );
+    }
+    std::thread::sleep(Duration::from_millis(ready.0.abs_diff(now.0)));
+    Ok(epoch)
 }
 
 /// What the operator must know of the unfinished sagas in a backup.

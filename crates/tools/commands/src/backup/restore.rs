@@ -35,6 +35,10 @@ pub struct RestoreArguments {
     /// The dataLogDir, if it differs from the dataDir
     #[arg(long, value_name = "DIR", requires = "data_dir")]
     log_dir: Option<PathBuf>,
+    /// The upper 32 bits of the new zxids, which must exceed those of the lost ensemble [default:
+    /// the backup's, plus a number that grows with its age]
+    #[arg(long, value_name = "N", conflicts_with = "server")]
+    pub epoch: Option<u32>,
     /// Restore into this running ensemble, given as host:port,.../chroot
     #[arg(long, value_name = "HOSTS", group = "target", requires = "path")]
     server: Option<String>,
@@ -73,7 +77,7 @@ const ROUNDS_MAX: u32 = 10;
 pub(crate) fn run(arguments: &RestoreArguments) -> Result<()> {
     if let Some(dir) = &arguments.data_dir {
         let state = arguments.read_for_new_ensemble()?;
-        return install_snapshot(state, dir, arguments.log_dir.as_deref());
+        return install_snapshot(state, dir, arguments.log_dir.as_deref(), arguments.epoch);
     }
     let snapshot = read_backup(arguments)?;
     let from = arguments.path.as_deref().unwrap_or("/");

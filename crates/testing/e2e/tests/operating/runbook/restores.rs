@@ -8,14 +8,13 @@ use super::writer::CheckedWriter;
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
 use e2e::operator::wait_until;
-use e2e::servers::{Config, Server, ServerKind, quorate_command};
+use e2e::servers::{Config, Server, ServerKind};
 use quorate_client::{Client, Transaction, ZnodeMode};
 use std::fs;
-use std::io::{BufRead, BufReader};
-use std::net::TcpListener;
+use std::net::{SocketAddr, TcpListener};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use tokio::runtime::Runtime;
 
 on_all_engines!(
@@ -26,7 +25,7 @@ on_all_engines!(
     #[ignore = "slow"]
     a_member_that_was_left_out_cannot_undo_a_restore
 );
-on_all_engines!(a_small_epoch_keeps_zxids_exact_in_javascript);
+on_all_engines!(zxids_rise_and_stay_exact_in_javascript);
 on_all_engines!(a_backup_is_exact_under_writes_and_needs_a_quorum);
 on_all_engines!(
     #[ignore = "slow"]
@@ -142,40 +141,96 @@ fn a_member_that_was_left_out_cannot_undo_a_restore(kind: &ServerKind) -> Result
     ensemble.check_all_have_znodes(&["/a", "/b"])
 }
 
-fn a_small_epoch_keeps_zxids_exact_in_javascript(kind: &ServerKind) -> Result<()> {
-    let mut ensemble = running_site(kind, &[1, 2, 3], &["maxSessionTimeout=600000"])?;
-    write(&ensemble, 0, "/a")?;
-    let (file, config) = (back_up(&ensemble, "backup")?, zoo_cfg(&ensemble, 0)?);
-    kill_all(&mut ensemble)?;
+/// Creates a znode through this server, and returns its zxid.
+fn zxid_of_new_znode(address: SocketAddr) -> Result<i64> {
+    Runtime::new()?.block_on(async {
+        let client = Client::connect(&address.to_string()).await?;
+        let created = client.create("/n", "").mode(ZnodeMode::PersistentSequential).await?;
+        Ok(created.stat.czxid)
+    })
+}
 
-    // The operator reads the warning, and interrupts the command.
-    let mut command = quorate_command("restore")?;
-    command.args([&file, &config]).stdout(Stdio::null());
-    let mut first = command.stderr(Stdio::piped()).spawn()?;
-    let lines = BufReader::new(first.stderr.take().context("no stderr")?).lines();
-    let warning: Result<String, _> = lines.take(2).collect();
-    first.kill()?;
-    first.wait()?;
-    let warning = warning?;
-    for part in ["will exceed 2^53", "--epoch N", "safe only if N exceeds"] {
-        ensure!(warning.contains(part), "{warning}");
+/// Checks that a new zxid exceeds `previous`, and is exact as a floating-point number.
+fn next_small_zxid(address: SocketAddr, previous: i64) -> Result<i64> {
+    let zxid = zxid_of_new_znode(address)?;
+    ensure!(previous < zxid && zxid < 1 << 53, "{zxid:#x} follows {previous:#x}");
+    Ok(zxid)
+}
+
+fn zxids_rise_and_stay_exact_in_javascript(kind: &ServerKind) -> Result<()> {
+    let mut ensemble = running_site(kind, &[1, 2, 3], &["standaloneEnabled=false"])?;
+    let mut zxid = next_small_zxid(ensemble.address(0), 0)?;
+    let file = back_up(&ensemble, "backup")?;
+    for has_new_disks in [false, true] {
+        kill_all(&mut ensemble)?;
+        if has_new_disks {
+            (0..3).try_for_each(|n| ensemble.replace_disk(n))?;
+        }
+        restore_all(&mut ensemble, &file, &["--no-wait"])?;
+        zxid = next_small_zxid(ensemble.address(0), zxid)?;
     }
-
-    restore_all(&mut ensemble, &file, &["--no-wait", "--epoch", "10000"])?;
-    ensemble.restart(0)?;
-    write(&ensemble, 0, "/b")?;
-    let stat = Runtime::new()?.block_on(async {
-        let client = Client::connect(&ensemble.address(0).to_string()).await?;
-        anyhow::Ok(client.get("/b").await?.1)
-    })?;
-    ensure!((10_000 << 32..1 << 53).contains(&stat.mzxid), "{:#x}", stat.mzxid);
-
-    // A script gets the warning, and is not asked. Then it is too late.
     kill_all(&mut ensemble)?;
-    let restore = ["restore", &file, &config, "--no-wait"];
-    let text = expect(&restore, 0, "will exceed 2^53")?;
-    ensure!(text.contains("--epoch N") && !text.contains("continuing in"), "{text}");
-    expect(&restore, 0, "no smaller --epoch is safe").map(drop)
+    restore_all(&mut ensemble, &file, &["--no-wait", "--epoch", "900000"])?;
+    next_small_zxid(ensemble.address(0), 900_000 << 32)?;
+
+    // A recovery adds a fixed number of epochs, however high the engine's own terms are.
+    ensemble.restart(0)?;
+    zxid = next_small_zxid(ensemble.address(0), 0)?;
+    kill_all(&mut ensemble)?;
+    ensemble.edit_config(0, &[ensemble.server_line(0)])?;
+    expect(&["recover", "--yes", "--no-wait", &zoo_cfg(&ensemble, 0)?], 0, "only voter")?;
+    ensemble.start(0)?;
+    ensemble.wait_until_serving(0)?;
+    let epochs = (next_small_zxid(ensemble.address(0), zxid)? - zxid) >> 32;
+    ensure!(epochs < 1010, "the recovery has added {epochs} epochs");
+    Ok(())
+}
+
+#[test]
+fn zxids_rise_over_two_restores_into_the_directory_of_a_standalone_server() -> Result<()> {
+    let mut server = Server::start(ServerKind::QUORATE, Config::default())?;
+    let (data, mut zxid) = (server.data_directory(), zxid_of_new_znode(server.address())?);
+    let [file, dir] = [&data.with_file_name("backup"), &data].map(|it| it.display().to_string());
+    expect(&["backup", "--local", &dir, &file], 0, "the state after")?;
+    for _ in 0..2 {
+        server.stop()?;
+        fs::remove_dir_all(&data)?;
+        expect(&["restore", &file, "--data-dir", &dir], 0, "Restored")?;
+        server.start_again()?;
+        zxid = next_small_zxid(server.address(), zxid)?;
+        server.kill()?;
+        server.start_again()?;
+        zxid = next_small_zxid(server.address(), zxid)?;
+    }
+    Ok(())
+}
+
+#[test]
+fn members_that_are_restored_into_directories_at_different_times_fit_together() -> Result<()> {
+    let mut ensemble = running_site(&ServerKind::QUORATE, &[1, 2, 3], &[])?;
+    write(&ensemble, 0, "/a")?;
+    let (file, mut zxid) = (back_up(&ensemble, "backup")?, 0);
+    for _ in 0..2 {
+        kill_all(&mut ensemble)?;
+        for n in 0..3 {
+            ensemble.replace_disk(n)?;
+            let dir = ensemble.data_directory(n).display().to_string();
+            expect(&["restore", &file, "--data-dir", &dir], 0, "Restored")?;
+            expect(&["migrate", "--to", "raft", &zoo_cfg(&ensemble, n)?], 1, "FILE ZOO_CFG")?;
+            ensemble.start(n)?;
+            // The last member gets a later epoch than the one in which the others have written.
+            if n == 1 {
+                ensemble.wait_until_serving(n)?;
+                write(&ensemble, n, "/b")?;
+                zxid = next_small_zxid(ensemble.address(n), zxid)?;
+            }
+        }
+        ensemble.wait_until_all_serve()?;
+        write(&ensemble, 2, "/c")?;
+        ensure!(ensemble.wait_for_znode_paths(2)?.contains(&"/b".to_owned()));
+        zxid = next_small_zxid(ensemble.address(2), zxid)?;
+    }
+    Ok(())
 }
 
 fn a_backup_is_exact_under_writes_and_needs_a_quorum(kind: &ServerKind) -> Result<()> {
