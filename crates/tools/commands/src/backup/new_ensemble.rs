@@ -18,7 +18,11 @@ impl InitialState {
     /// The rule for a member whose old data has reached the epoch `old_data`.
     #[must_use]
     pub fn epoch_rule(&self, old_data: u32) -> RestoreEpochRule {
-        RestoreEpochRule::new(self.snapshot.zxid, WallTime(self.snapshot.latest_mtime()), old_data)
+        let TreeSnapshot { tree, zxid, .. } = &self.snapshot;
+        // A member sets this znode when it starts, which dates a backup that has no recent write.
+        let started = tree.find("/zookeeper/config").map_or(0, |node| tree.stat(node).mtime);
+        let written = WallTime(self.snapshot.latest_mtime().max(started));
+        RestoreEpochRule::new(*zxid, written, old_data)
     }
 
     /// A text that is equal on members that restore the same state.
