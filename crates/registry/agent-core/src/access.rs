@@ -326,7 +326,10 @@ impl AgentCore {
 
 /// Whether a gossip tag is only for other agents. Clients do not see such tags.
 pub(crate) fn is_internal_tag(tag: &str) -> bool {
-    is_access_tag(tag) || [STARTUP_TAG, TOKEN_SOURCE_TAG, STORE_TAG, ENSEMBLE_TAG].contains(&tag)
+    let store_tags = [STORE_TAG, STORE_CLAIM_TAG, ENSEMBLE_TAG, MEMBER_ID_TAG];
+    is_access_tag(tag)
+        || store_tags.contains(&tag)
+        || [STARTUP_TAG, TOKEN_SOURCE_TAG].contains(&tag)
 }
 
 fn is_access_tag(tag: &str) -> bool {
@@ -337,6 +340,10 @@ fn is_access_tag(tag: &str) -> bool {
 pub const STORE_TAG: &str = "store";
 /// The identity of the ensemble in which a server serves.
 pub const ENSEMBLE_TAG: &str = "ensemble";
+/// The id of an agent's store, and whether the agent serves it.
+pub const STORE_CLAIM_TAG: &str = "store-claim";
+/// The id of a server's member.
+pub const MEMBER_ID_TAG: &str = "member-id";
 const EPOCH_TAG: &str = "acl-epoch";
 const DENY_SOURCE_TAG: &str = "acl-deny";
 const CHECKSUM_TAG: &str = "acl-sum";

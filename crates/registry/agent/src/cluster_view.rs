@@ -6,7 +6,9 @@
 use crate::consul_bridge::BRIDGE_TAG;
 use crate::host::GossipHost;
 use crate::options::AgentOptions;
-use agent_core::{AgentCore, ENSEMBLE_TAG, STORE_TAG, member_tags};
+use crate::store::read_store_id;
+use crate::store_choice::{Standing, StoreClaim, StoreUser};
+use agent_core::{AgentCore, ENSEMBLE_TAG, MEMBER_ID_TAG, STORE_CLAIM_TAG, STORE_TAG, member_tags};
 use consul::ApiResponse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -25,6 +27,8 @@ pub(crate) struct ClusterView {
     pub(crate) bridges: Vec<KnownBridge>,
     /// An agent that has another ensemble, or is too old to say whether it has.
     pub(crate) agent_with_other_store: Option<String>,
+    /// The other agents that have an ensemble, including those that have left.
+    pub(crate) other_store_users: Vec<StoreUser>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,8 +40,25 @@ pub(crate) struct KnownServer {
     pub(crate) is_alive: bool,
     /// Whether it has belonged to an ensemble.
     pub(crate) is_member: bool,
-    /// The identity of the ensemble in which it serves now.
+    /// The id of the member in its data directory.
+    pub(crate) member_id: Option<i64>,
+    /// The identity of its ensemble, while it serves keys from it.
     pub(crate) serves_in: Option<String>,
+}
+
+#[cfg(test)]
+impl KnownServer {
+    pub(crate) fn live_member(name: &str, member_id: Option<i64>) -> KnownServer {
+        KnownServer {
+            name: name.to_owned(),
+            address: ([127, 0, 0, 1], 8301).into(),
+            raft_port: 8300,
+            is_alive: true,
+            is_member: true,
+            member_id,
+            serves_in: None,
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -87,6 +108,11 @@ pub(crate) fn initial_tags(options: &AgentOptions) -> BTreeMap<String, String> {
         tags.insert(RAFT_PORT_TAG.to_owned(), options.raft_port().to_string());
     }
     tags.insert(STORE_TAG.to_owned(), role.tag_value().to_owned());
+    if role != StoreRole::Client {
+        // A restart must not make the other agents think that nothing claims this store.
+        let claim = StoreClaim::at_start(options.data.as_deref().and_then(read_store_id));
+        tags.insert(STORE_CLAIM_TAG.to_owned(), claim.to_string());
+    }
     if options.config.quorate.consul_bridge.url.is_some() {
         // Release 1.1 leaves the value empty too.
         let forwards = options.forwards_keys_to_consul().map(|forwards| forwards.to_string());
@@ -124,18 +150,36 @@ impl ClusterView {
         let mut view = ClusterView::default();
         for member in core.swim().members() {
             let name = &*member.record.name;
-            let is_pruned = core.registry().is_hidden_from_members(name);
-            if member.state == MemberLiveness::Left || is_pruned {
+            if core.registry().is_hidden_from_members(name) {
                 continue;
             }
             let mut tags = member_tags(&member);
+            let role = tags.get(STORE_TAG).and_then(|value| StoreRole::from_tag_value(value));
+            let claim = tags.get(STORE_CLAIM_TAG).and_then(|it| StoreClaim::from_tag_value(it));
+            if claim.as_ref().is_some_and(|claim| claim.standing != Standing::Serving) {
+                tags.remove(ENSEMBLE_TAG);
+            }
+            if let Some(role @ (StoreRole::External | StoreRole::Member)) = role
+                && member.record.name != core.swim().me().name
+            {
+                view.other_store_users.push(StoreUser {
+                    name: name.to_owned(),
+                    started: member.record.generation,
+                    liveness: member.state,
+                    role,
+                    claim,
+                });
+            }
+            if member.state == MemberLiveness::Left {
+                continue;
+            }
             let address = member.record.address;
             let is_alive = member.state.is_living();
             if let Some(value) = tags.get(BRIDGE_TAG) {
                 let forwards_keys = value.parse().ok();
                 view.bridges.push(KnownBridge { address, is_alive, forwards_keys });
             }
-            match tags.get(STORE_TAG).and_then(|value| StoreRole::from_tag_value(value)) {
+            match role {
                 Some(StoreRole::Client) => {}
                 Some(StoreRole::External) | None => {
                     view.agent_with_other_store = Some(name.to_owned());
@@ -150,6 +194,7 @@ impl ClusterView {
                             .unwrap_or(0),
                         is_alive,
                         is_member: role == StoreRole::Member,
+                        member_id: tags.get(MEMBER_ID_TAG).and_then(|it| it.parse().ok()),
                         serves_in: tags.remove(ENSEMBLE_TAG),
                     });
                 }
@@ -159,20 +204,16 @@ impl ClusterView {
         view
     }
 
-    /// Refuses a request if the datacenter has two stores, each of which would grant the same lock.
-    /// `has_ensemble` says whether this agent has an external one.
-    pub(crate) fn require_one_store(&self, has_ensemble: bool) -> Result<(), ApiResponse> {
+    /// Refuses a request while servers serve two ensembles, each of which would grant the same lock.
+    /// [`crate::store_choice`] ends that, unless one ensemble is a copy of the other.
+    pub(crate) fn require_one_ensemble(&self) -> Result<(), ApiResponse> {
         let alive = self.servers.iter().filter(|server| server.is_alive);
         let ensembles: BTreeSet<&String> = alive.flat_map(|server| &server.serves_in).collect();
-        let text = if has_ensemble && self.servers.iter().any(|server| server.is_member) {
-            "this datacenter's servers store its keys, but this agent has another ensemble: remove \
-             its --ensemble"
-        } else if ensembles.len() > 1 {
-            "this datacenter's servers have founded two ensembles: stop the servers of one, and \
-             move the directory `server` out of their data directories"
-        } else {
+        if ensembles.len() <= 1 {
             return Ok(());
-        };
+        }
+        let text = "this datacenter's servers have founded two ensembles: stop the servers of one, \
+                    and move the directory `server` out of their data directories";
         Err(ApiResponse::text(500, text))
     }
 }

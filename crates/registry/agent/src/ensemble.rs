@@ -17,6 +17,7 @@ mod response_memory;
 mod session_keeper;
 mod sessions;
 mod skip_acl;
+mod store_comparison;
 
 pub(crate) use error::EnsembleError;
 pub(crate) use keys_home::{AbsentNodes, KeysHome};
@@ -24,6 +25,7 @@ pub(crate) use response_memory::ResponseMemory;
 pub use skip_acl::check_ensemble_acls;
 
 use crate::acl_passes::AclPasses;
+use crate::cluster_view::ClusterWatch;
 use crate::host::GossipHost;
 use crate::options::AgentOptions;
 use crate::start::StartError;
@@ -34,7 +36,8 @@ use quorate_client::{Builder, Client, Error};
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::sync::{Notify, Semaphore};
+use store_comparison::{StoreComparison, StoreVerdict};
+use tokio::sync::{Notify, Semaphore, watch};
 use znode_acls::ProtectedSubtree;
 
 /// An agent's connection to the ensemble.
@@ -72,6 +75,10 @@ struct EnsembleClientInner {
     /// Whether the keys must stay with Consul until they are imported.
     expects_consul_keys: bool,
     forwarded_agents: Mutex<ForwardedPresence>,
+    /// `None` until the agent has compared its store with the other agents'.
+    store_verdict: watch::Sender<Option<StoreVerdict>>,
+    /// Signals that a request waits for that comparison.
+    needs_store_verdict: Notify,
     /// The last ZooKeeper session that was [prepared](EnsembleClient::prepare_session).
     prepared_session: tokio::sync::Mutex<i64>,
 }
@@ -92,6 +99,7 @@ impl EnsembleClient {
     pub(crate) fn start(
         options: &AgentOptions,
         host: GossipHost,
+        cluster: ClusterWatch,
     ) -> Result<EnsembleClient, StartError> {
         let name = options.ensemble.as_deref().unwrap_or(EMBEDDED_NAME);
         let (servers, root) = split_connect_string(name, DEFAULT_ROOT);
@@ -114,6 +122,8 @@ impl EnsembleClient {
             keys_home: Mutex::new(KeysHome::Unclaimed),
             expects_consul_keys: keys_home::expects_consul_keys(options),
             forwarded_agents: Mutex::default(),
+            store_verdict: watch::Sender::new(None),
+            needs_store_verdict: Notify::new(),
             layout,
             subtree,
             prepared_session: tokio::sync::Mutex::new(0),
@@ -125,6 +135,7 @@ impl EnsembleClient {
             large_responses: Semaphore::new(LARGE_ANSWERS_MAX),
             response_memory: ResponseMemory::new(options.has_spare_memory),
         }));
+        tokio::spawn(StoreComparison::new(ensemble.clone(), cluster, options).run());
         tokio::spawn(ensemble.clone().campaign_for_janitor());
         tokio::spawn(ensemble.clone().run_session_keeper());
         tokio::spawn(ensemble.clone().run_presence_and_reaper());

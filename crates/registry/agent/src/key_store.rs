@@ -30,9 +30,10 @@ impl KeyStore {
     ) -> Result<KeyStore, StartError> {
         let (host, cluster) = (host.clone(), cluster.clone());
         if options.ensemble.is_none() && !options.is_server() {
+            forget_store(options, &host);
             return Ok(KeyStore::Servers(Forwarder::start(options, host, cluster)));
         }
-        let ensemble = EnsembleClient::start(options, host.clone())?;
+        let ensemble = EnsembleClient::start(options, host.clone(), cluster.clone())?;
         if !options.is_server() {
             record_external_ensemble(&host);
             return Ok(KeyStore::External(ensemble));
@@ -106,6 +107,16 @@ impl KeyStore {
             }
             KeyStore::Servers(forwarder) => forwarder.end_own_sessions().await,
         }
+    }
+}
+
+/// If this agent gets its `--ensemble` back, the datacenter may have moved to another store.
+fn forget_store(options: &AgentOptions, host: &GossipHost) {
+    if options.data.as_deref().and_then(store::read_store_id).is_some()
+        && let Some(dir) = host.data_dir()
+        && let Err(error) = dir.save_store_id(None)
+    {
+        tracing::warn!(%error, "cannot record that this agent no longer has an ensemble");
     }
 }
 

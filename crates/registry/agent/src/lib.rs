@@ -49,6 +49,7 @@ mod servers;
 mod settings;
 mod start;
 mod store;
+mod store_choice;
 mod telemetry;
 mod waiters;
 mod watches;

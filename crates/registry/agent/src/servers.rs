@@ -10,6 +10,7 @@
 //! | `forwarder` | the side of an agent that is no server |
 //! | `endpoint` | the side of the server |
 //! | `member`, `founding`, `files` | starts the member, and founds or joins the ensemble |
+//! | `renaming` | decides which server runs which member |
 //! | `known_agents` | finds the other agents after a change of address |
 //! | `voters` | changes the members through the log, and reports them |
 //!
@@ -17,6 +18,7 @@
 //!
 //! - The server checks the token of a forwarded request. No response has another token's secret
 //!   unless that token may read it.
+//! - A new name or address costs a server neither its data nor its vote.
 //! - Silence removes no voter. Only `leave`, `force-leave` and `remove-peer` do.
 
 mod connection;
@@ -26,6 +28,7 @@ mod forwarder;
 mod founding;
 mod known_agents;
 mod member;
+mod renaming;
 mod requests;
 mod status_reader;
 mod voters;

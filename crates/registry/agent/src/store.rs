@@ -104,6 +104,11 @@ impl DataDir {
         self.replace_file(EXTERNAL_ENSEMBLE_FILE, b"")
     }
 
+    /// Records the id of the store that the agent serves, or that it serves none.
+    pub(crate) fn save_store_id(&self, id: Option<&str>) -> io::Result<()> {
+        self.replace_file(STORE_ID_FILE, id.unwrap_or_default().as_bytes())
+    }
+
     /// The agent's copy of the ACLs in the ensemble.
     pub(crate) fn load_acl_copy(&self, datacenter: &str) -> Option<StoredAcls> {
         self.read_optional_file(ACLS_FILE, |bytes| StoredAcls::decode_copy(datacenter, bytes))
@@ -164,6 +169,13 @@ pub(crate) fn external_ensemble_file(given: &Path) -> PathBuf {
     own_directory(given).join(EXTERNAL_ENSEMBLE_FILE)
 }
 
+/// The id of the store that the agent with this directory last served.
+pub(crate) fn read_store_id(given: &Path) -> Option<String> {
+    let id = fs::read_to_string(own_directory(given).join(STORE_ID_FILE)).ok()?;
+    // The id goes into a gossip tag, whose size is limited.
+    (1..=STORE_ID_MAX_BYTES).contains(&id.len()).then_some(id)
+}
+
 /// The directory that the agent uses inside Consul's data directory. This is a subdirectory,
 /// because some of the agent's files have the same names as Consul's, and Consul's files must stay
 /// usable for a rollback. If `data_dir` already belongs to a Quorate agent, it is used directly.
@@ -184,6 +196,8 @@ const OWN_RECORDS_FILE: &str = "own";
 const ACLS_FILE: &str = "acls";
 const HAS_SERVERS_FILE: &str = "has-servers";
 const EXTERNAL_ENSEMBLE_FILE: &str = "has-external-ensemble";
+const STORE_ID_FILE: &str = "store-id";
+const STORE_ID_MAX_BYTES: usize = 64;
 const CHECKS_FILE: &str = "checks";
 
 #[cfg(test)]

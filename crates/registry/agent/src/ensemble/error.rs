@@ -11,6 +11,9 @@ pub(crate) enum EnsembleError {
     /// No server can serve the request, or this server has no member yet.
     #[error("{0}")]
     NoServer(String),
+    /// The datacenter's keys are in another store, or may be.
+    #[error("{0}")]
+    OtherStore(String),
     /// Every attempt conflicted with a concurrent write to the same keys.
     #[error("too many concurrent changes to the same keys: try again")]
     Busy,
@@ -72,6 +75,7 @@ impl EnsembleError {
             EnsembleError::Busy
             | EnsembleError::NoMemory
             | EnsembleError::Check(_)
+            | EnsembleError::OtherStore(_)
             | EnsembleError::OpenZnodes
             | EnsembleError::Unreadable(_) => ApiResponse::text(500, &self.to_string()),
         }

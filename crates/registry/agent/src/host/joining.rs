@@ -87,9 +87,23 @@ impl GossipHost {
 
     /// Whether this agent has a catalog, and has met the cluster that it was told to join.
     pub(crate) fn has_joined(&self) -> bool {
-        let is_alone = self.with_members(|swim| swim.members().nth(1).is_none());
-        self.with_registry(|registry, _, _| registry.has_catalog())
-            && !(is_alone && self.has_seeds())
+        self.with_registry(|registry, _, _| registry.has_catalog()) && self.has_met_cluster()
+    }
+
+    /// Whether this agent knows another one, or was told to join none.
+    pub(crate) fn has_met_cluster(&self) -> bool {
+        self.with_members(|swim| swim.members().nth(1).is_some()) || !self.has_seeds()
+    }
+
+    /// An agent that is in the catalog, but that gossip has not found since this agent started.
+    pub(crate) fn find_unreached_agent(&self) -> Option<String> {
+        let (_, nodes) = self.with_registry(|registry, _, _| registry.nodes());
+        self.with_core(|core, _, _| {
+            let mut names = nodes.iter().map(|node| &node.name);
+            names
+                .find(|it| core.registry().has_agent(it) && core.swim().member(it).is_none())
+                .cloned()
+        })
     }
 
     /// Waits until this agent has its cluster's catalog, at most for `within`.

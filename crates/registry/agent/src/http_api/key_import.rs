@@ -17,7 +17,7 @@ impl HttpApi {
         let ensemble = self.0.store.ensemble().ok_or_else(|| ApiResponse::text(501, NO_STORE))?;
         ensemble.wait_for_connection().await?;
         self.require_known_policy()?;
-        self.require_one_store()?;
+        self.require_one_store().await?;
         let batch = ImportBatch::parse(request.body, &*self.token_rules(request)?)?;
         ensemble.require_open_import().await.map_err(|error| ensemble.error_response(&error))?;
         let has_bridge = !self.cluster_view().bridges.is_empty()

@@ -41,7 +41,7 @@ impl HttpApi {
             self.0.host.wait_for_catalog(super::CATALOG_WAIT).await;
         }
         let forwarder = self.0.store.forwarder()?;
-        if let Err(response) = self.require_one_store() {
+        if let Err(response) = self.require_one_store().await {
             return Some(response);
         }
         let mut request = request.clone();

@@ -2,7 +2,7 @@
 
 use super::{CATALOG_WAIT, HttpApi};
 use crate::consul_move::forward_to_consul;
-use crate::ensemble::{EnsembleClient, KeysHome};
+use crate::ensemble::KeysHome;
 use consul::acl::{AclRequest, NO_ACL_STORE};
 use consul::{ApiRequest, ApiResponse, EnsembleAction, EnsembleRequest};
 use std::sync::Arc;
@@ -31,13 +31,13 @@ impl HttpApi {
         if let (Some(within), Some(wait)) = (within, &mut parsed.wait) {
             wait.time = wait.time.min(within);
         }
-        if let Err(response) = self.require_one_store() {
+        let Some(ensemble) = self.0.store.ensemble().filter(|_| host.acl().stored.is_some()) else {
+            return Some(ApiResponse::text(501, NO_ACL_STORE));
+        };
+        if let Err(response) = self.require_one_store().await {
             return Some(response);
         }
-        Some(match self.0.store.ensemble().filter(|_| host.acl().stored.is_some()) {
-            Some(ensemble) => ensemble.handle_acl_request(&parsed).await,
-            None => ApiResponse::text(501, NO_ACL_STORE),
-        })
+        Some(ensemble.handle_acl_request(&parsed).await)
     }
 
     /// Handles a request if it is for keys or sessions, and this agent has an ensemble.
@@ -47,9 +47,6 @@ impl HttpApi {
         within: Option<Duration>,
     ) -> Option<ApiResponse> {
         let ensemble = self.0.store.ensemble()?;
-        if let Err(response) = self.require_one_store() {
-            return Some(response);
-        }
         let acl = self.0.host.acl();
         let mut parsed = self.parse_ensemble_request(request)?;
         if parsed.is_ok() && ensemble.keys_home() != KeysHome::Consul {
@@ -63,6 +60,11 @@ impl HttpApi {
             if !Arc::ptr_eq(&acl, &self.0.host.acl()) {
                 self.0.store.look_up_token(&self.0.host, request.token_secret()).await;
                 parsed = self.parse_ensemble_request(request)?;
+            }
+            if parsed.is_ok()
+                && let Err(response) = self.require_one_store().await
+            {
+                return Some(response);
             }
         }
         if ensemble.keys_home() == KeysHome::Consul {
@@ -96,9 +98,12 @@ impl HttpApi {
         })
     }
 
-    pub(super) fn require_one_store(&self) -> Result<(), ApiResponse> {
-        let has_ensemble = self.0.store.ensemble().is_some_and(EnsembleClient::is_external);
-        self.cluster_view().require_one_store(has_ensemble)
+    /// Fails if this agent's store may not be the only one that grants the datacenter's locks.
+    pub(super) async fn require_one_store(&self) -> Result<(), ApiResponse> {
+        if let Some(ensemble) = self.0.store.ensemble() {
+            ensemble.require_chosen_store().await.map_err(|it| ensemble.error_response(&it))?;
+        }
+        self.cluster_view().require_one_ensemble()
     }
 
     /// Parses a request, and authorizes it by the current ACLs.

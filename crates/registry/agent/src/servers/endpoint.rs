@@ -89,9 +89,7 @@ impl ServerEndpoint {
 
     async fn handle(&self, request: &ServerRequest, caller: &Caller) -> ServerResponse {
         let ServerEndpointInner { ensemble, member, datacenter, .. } = &*self.0;
-        if request.needs_quorum()
-            && let Err(error) = ensemble.connected_client().await
-        {
+        if let Err(error) = self.require_ensemble(request.needs()).await {
             return ServerResponse::Unavailable(error.to_string());
         }
         let agent = SessionRecord::agent_id(&caller.name, datacenter);
@@ -133,9 +131,13 @@ impl ServerEndpoint {
             Err(response) => return ServerResponse::http(response),
         };
         let ensemble = &self.0.ensemble;
-        // As in Consul, a server lists the voters that it knows even without a leader.
-        let needs_quorum = request.quorum_endpoint() != Some(QuorumEndpoint::Peers);
-        if needs_quorum && let Err(error) = ensemble.connected_client().await {
+        let needs = match request.quorum_endpoint() {
+            // As in Consul, a server lists the voters that it knows even without a leader.
+            Some(QuorumEndpoint::Peers) => Needs::Nothing,
+            Some(_) => Needs::Quorum,
+            None => Needs::ChosenStore,
+        };
+        if let Err(error) = self.require_ensemble(needs).await {
             return ServerResponse::Unavailable(error.to_string());
         }
         let response = self.0.http_api.answer_for_agent(&request).await;
@@ -144,6 +146,23 @@ impl ServerEndpoint {
         }
         ServerResponse::http(response)
     }
+
+    async fn require_ensemble(&self, needs: Needs) -> Result<(), EnsembleError> {
+        match needs {
+            Needs::Nothing => Ok(()),
+            Needs::Quorum => self.0.ensemble.connected_client().await.map(drop),
+            Needs::ChosenStore => self.0.ensemble.require_chosen_store().await,
+        }
+    }
+}
+
+/// What a server must have for a request. Without that, the agent asks another server.
+#[derive(Clone, Copy, Debug)]
+enum Needs {
+    Nothing,
+    Quorum,
+    /// A quorum of the ensemble that has the datacenter's keys.
+    ChosenStore,
 }
 
 impl ServerRequest {
@@ -156,9 +175,18 @@ impl ServerRequest {
         matches!(self, ServerRequest::WaitForAcls(..))
     }
 
-    /// An HTTP request decides that itself.
-    fn needs_quorum(&self) -> bool {
-        !matches!(self, ServerRequest::Describe | ServerRequest::Http(_))
+    fn needs(&self) -> Needs {
+        match self {
+            // An HTTP request decides that itself.
+            ServerRequest::Describe | ServerRequest::Http(_) => Needs::Nothing,
+            ServerRequest::Join | ServerRequest::ForceLeave(..) => Needs::Quorum,
+            ServerRequest::Heartbeat(_)
+            | ServerRequest::WaitForAcls(..)
+            | ServerRequest::FetchAcls(_)
+            | ServerRequest::ListSessions
+            | ServerRequest::EndSession(_)
+            | ServerRequest::EndAllSessions => Needs::ChosenStore,
+        }
     }
 }
 

@@ -10,7 +10,8 @@
 //! ```
 //!
 //! A server line has the server's name in place of a host, and the ports in it mean nothing. So a
-//! server keeps its vote when its address changes, even if all addresses change at once.
+//! server keeps its vote when its address changes, even if all addresses change at once. The line
+//! is the one with the id in `data/myid`, [whatever its name](super::renaming).
 
 use super::connection::server_certificate_name;
 use crate::config::TlsVersion;
@@ -30,6 +31,13 @@ use wire::quorum::{Membership, PeerType, ServerSpec};
 #[derive(Clone, Debug)]
 pub(super) struct MemberFiles {
     directory: PathBuf,
+}
+
+/// What the files say about a server's member.
+#[derive(Clone, Debug)]
+pub(super) struct StoredMember {
+    pub(super) id: i64,
+    pub(super) membership: Membership,
 }
 
 /// Where a server is reached.
@@ -64,6 +72,22 @@ impl MemberFiles {
         self.directory.join("data")
     }
 
+    /// This server's member. `None` if it has none yet.
+    pub(super) fn read_member(&self) -> io::Result<Option<StoredMember>> {
+        let Some(membership) = self.read_membership()? else {
+            // `create` may have been interrupted, but only a member that has run makes directories.
+            let mut entries = fs::read_dir(self.member_data_dir()).into_iter().flatten().flatten();
+            if entries.any(|entry| entry.path().is_dir()) {
+                return Err(io::Error::other("it has a member's data, but its zoo.cfg is missing"));
+            }
+            return Ok(None);
+        };
+        let id = read_if_exists(&self.member_data_dir().join("myid"))?.unwrap_or_default();
+        let id =
+            id.trim().parse().map_err(|_| io::Error::other("data/myid is missing or invalid"))?;
+        Ok(Some(StoredMember { id, membership }))
+    }
+
     /// The members that the files list. `None` if this server has no member yet.
     pub(super) fn read_membership(&self) -> io::Result<Option<Membership>> {
         let Some(config) = read_if_exists(&self.config_path())? else { return Ok(None) };
@@ -81,8 +105,8 @@ impl MemberFiles {
         Some(self.directory.join(Path::new(path.trim()).file_name()?))
     }
 
-    /// Prepares a member without data, with this id.
-    pub(super) fn create(&self, membership: &Membership, id: i64) -> io::Result<()> {
+    /// Prepares a member without data.
+    pub(super) fn create(&self, StoredMember { id, membership }: &StoredMember) -> io::Result<()> {
         self.create_directory()?;
         fs::create_dir_all(self.member_data_dir())?;
         keyring::replace_file(&self.member_data_dir().join("myid"), format!("{id}\n").as_bytes())?;
@@ -92,10 +116,22 @@ impl MemberFiles {
     /// Renames the directory, and returns its new path.
     pub(super) fn move_aside(&self) -> io::Result<PathBuf> {
         let mut names =
-            (1..).map(|number| self.directory.with_extension(format!("removed-{number}")));
+            (1..).map(|number| self.directory.with_extension(format!("{ASIDE_PREFIX}{number}")));
         let aside = names.find(|path| !path.exists()).expect("the range has no end");
         fs::rename(&self.directory, &aside)?;
         Ok(aside)
+    }
+
+    /// A directory that [`MemberFiles::move_aside`] has left.
+    pub(super) fn find_moved_aside(&self) -> io::Result<Option<PathBuf>> {
+        let prefix = self.directory.with_extension(ASIDE_PREFIX).display().to_string();
+        for entry in fs::read_dir(self.directory.parent().expect("it is in the data directory"))? {
+            let path = entry?.path();
+            if path.display().to_string().starts_with(&prefix) {
+                return Ok(Some(path));
+            }
+        }
+        Ok(None)
     }
 
     /// Writes the settings into `zoo.cfg`. Returns the TLS options for connecting to the member.
@@ -301,6 +337,7 @@ secureClientPort=0
 secureClientPortAddress=127.0.0.1
 skipACL=yes
 ";
+const ASIDE_PREFIX: &str = "removed-";
 /// A restore waits for `maxSessionTimeout`. This covers sessions with a TTL of up to 30 seconds.
 const RESTORE_WAIT: Duration = Duration::from_secs(60);
 /// What precedes the seed in a private key of RFC 8410.

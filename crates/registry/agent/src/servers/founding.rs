@@ -4,9 +4,11 @@
 //! then requires that all founders run and are empty. Every other server copies lines that list it,
 //! which gives it no vote until admission has confirmed that.
 //!
-//! Invariant: no server proposes while it knows of an ensemble, or of an agent that may have one.
+//! Invariant: no server proposes while it knows of an ensemble, of a server that has had data, or
+//! of an agent that may have an ensemble.
 
 use super::files::{find_server, server_line};
+use super::renaming::other_holder;
 use super::requests::ServerReport;
 use crate::cluster_view::ClusterView;
 use wire::quorum::{Membership, PeerType};
@@ -29,15 +31,13 @@ pub(super) fn first_step(
     view: &ClusterView,
 ) -> FirstStep {
     if let Some(leader) = others.iter().find(|report| report.is_leader()) {
-        return match leader.membership().filter(|it| find_server(it, &own.name).is_some()) {
-            Some(membership) => FirstStep::Adopt(membership),
-            None => FirstStep::AskToJoin(leader.name.clone()),
-        };
+        let step = leader.membership().and_then(|it| take_own_line(&own.name, it, view));
+        return step.unwrap_or_else(|| FirstStep::AskToJoin(leader.name.clone()));
     }
     let newest = others.iter().filter_map(ServerReport::membership).max_by_key(Membership::version);
     if let Some(membership) = newest {
-        if find_server(&membership, &own.name).is_some() {
-            return FirstStep::Adopt(membership);
+        if let Some(step) = take_own_line(&own.name, membership, view) {
+            return step;
         }
         return FirstStep::Wait(
             "the other servers have no leader that could add this one".to_owned(),
@@ -47,6 +47,33 @@ pub(super) fn first_step(
         Ok(membership) => FirstStep::Found(membership),
         Err(why) => FirstStep::Wait(why),
     }
+}
+
+/// `None` if no line has this name.
+fn take_own_line(name: &str, membership: Membership, view: &ClusterView) -> Option<FirstStep> {
+    if let Some(renamed) = other_holder(find_server(&membership, name)?, name, view) {
+        let why = format!("the server {} has the data and the vote of this name", renamed.name);
+        return Some(FirstStep::Wait(why));
+    }
+    Some(FirstStep::Adopt(membership))
+}
+
+/// Fails if what this server knows shows that keys may exist already.
+fn require_no_earlier_store(report: &ServerReport) -> Result<(), String> {
+    let name = &report.name;
+    if let Some(directory) = &report.old_data {
+        return Err(format!(
+            "the server {name} has belonged to an ensemble: start that ensemble's servers. To found \
+             an empty one instead, move {directory} out of the data directory, and restart {name}"
+        ));
+    }
+    if let Some(agent) = &report.unreached_agent {
+        return Err(format!(
+            "the server {name} knows the agent {agent}, which may have an ensemble but has not been \
+             reached yet: start it, or remove it with `quorate agent force-leave`"
+        ));
+    }
+    Ok(())
 }
 
 fn choose_founders(
@@ -86,6 +113,7 @@ fn choose_founders(
     if founders.len() < expected {
         return Err(format!("{} of {expected} expected servers have joined", founders.len()));
     }
+    founders.iter().copied().try_for_each(require_no_earlier_store)?;
     // A server without `bootstrap_expect` never proposes, so it must not come first.
     founders.sort_by_key(|report| (report.expected.is_none(), &report.name));
     if founders[0].name != own.name {
@@ -154,19 +182,34 @@ mod tests {
     }
 
     #[test]
+    fn a_server_that_has_had_data_or_misses_an_agent_prevents_the_founding() {
+        for at in 0..3 {
+            let mut all = empty_servers(&["a", "b", "c"]);
+            all[at].unreached_agent = Some("far".to_owned());
+            assert_waits(&all, &ClusterView::default(), "the agent far");
+            all[at].old_data = Some("server.removed-1".to_owned());
+            assert_waits(&all, &ClusterView::default(), "has belonged to an ensemble");
+        }
+    }
+
+    #[test]
+    fn an_empty_server_does_not_replace_one_that_runs_under_a_new_name() {
+        let mut all = empty_servers(&["a", "x"]);
+        all[1].lines = Some("server.1=a:1:2".to_owned());
+        let servers = vec![KnownServer::live_member("x", Some(1))];
+        let mut view = ClusterView { servers, ..ClusterView::default() };
+        assert_waits(&all, &view, "the server x has the data");
+        view.servers[0].is_alive = false;
+        assert!(matches!(step_of(0, &all, &view), FirstStep::Adopt(_)));
+    }
+
+    #[test]
     fn servers_that_have_heard_of_another_store_found_nothing() {
         let all = empty_servers(&["a", "b", "c"]);
         let old_agent = Some("old".to_owned());
         let view = ClusterView { agent_with_other_store: old_agent, ..ClusterView::default() };
         assert_waits(&all, &view, "earlier release");
-        let failed = KnownServer {
-            name: "z".to_owned(),
-            address: ([127, 0, 0, 1], 8301).into(),
-            raft_port: 8300,
-            is_alive: false,
-            is_member: true,
-            serves_in: None,
-        };
+        let failed = KnownServer { is_alive: false, ..KnownServer::live_member("z", Some(1)) };
         assert_waits(
             &all,
             &ClusterView { servers: vec![failed], ..ClusterView::default() },

@@ -1,9 +1,10 @@
 //! Starts and supervises the Raft member of a server.
 
 use super::connection::ServerDialer;
-use super::files::{MemberFiles, ServerAddresses, find_server, host_label};
+use super::files::{MemberFiles, ServerAddresses, StoredMember, find_server, label_of};
 use super::founding::{FirstStep, first_step};
 use super::known_agents::remember_agents;
+use super::renaming::{has_lost_member, reason_to_stay_out, reason_to_wait, servers_by_label};
 use super::requests::{ServerReport, ServerRequest};
 use crate::agent::ControlRequest;
 use crate::cluster_view::{ClusterView, ClusterWatch, StoreRole};
@@ -11,14 +12,14 @@ use crate::ensemble::EnsembleClient;
 use crate::host::GossipHost;
 use crate::options::AgentOptions;
 use crate::start::StartError;
-use agent_core::{ENSEMBLE_TAG, STORE_TAG};
+use agent_core::{ENSEMBLE_TAG, MEMBER_ID_TAG, STORE_TAG};
 use four_letter_words::MemberStatus;
 use quorate_client::Client;
 use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::io;
 use std::net::SocketAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -83,8 +84,12 @@ pub(super) struct EmbeddedMemberInner {
 #[derive(Debug, Default)]
 struct MemberState {
     running: Option<Box<dyn RunningMember>>,
-    /// The members in the files, for as long as none runs.
-    stored: Option<Membership>,
+    /// The member in the files. Its lines are current for as long as it does not run.
+    stored: Option<StoredMember>,
+    /// Whether another server has run that member since this one started.
+    is_copy: bool,
+    /// Where the data of an earlier member is.
+    old_data: Option<PathBuf>,
     waits_for: String,
     hosts: BTreeMap<String, ServerAddresses>,
     /// The secrets from which the certificates on disk were derived.
@@ -105,7 +110,8 @@ impl EmbeddedMember {
         let files = MemberFiles::in_data_dir(options.data.as_ref().expect("the options are valid"));
         let failed = |error| StartError::Data(files.directory().display().to_string(), error);
         let state = MemberState {
-            stored: files.read_membership().map_err(failed)?,
+            stored: files.read_member().map_err(failed)?,
+            old_data: files.find_moved_aside().map_err(failed)?,
             hosts: files.read_hosts().map_err(failed)?,
             ..MemberState::default()
         };
@@ -120,7 +126,8 @@ impl EmbeddedMember {
             state: Mutex::new(state),
             has_stopped: tokio::sync::Mutex::new(false),
         }));
-        if member.lock_state().stored.is_some() {
+        if let Some(id) = member.member_id() {
+            member.set_tag(MEMBER_ID_TAG, Some(&id.to_string()));
             member.set_tag(STORE_TAG, Some(StoreRole::Member.tag_value()));
         }
         tokio::spawn(remember_agents(member.0.host.clone(), member.0.files.clone()));
@@ -152,7 +159,15 @@ impl EmbeddedMember {
         self.lock_state().running.as_ref()?.status()
     }
 
+    pub(super) fn member_id(&self) -> Option<i64> {
+        self.lock_state().stored.as_ref().map(|stored| stored.id)
+    }
+
     pub(super) fn report(&self) -> ServerReport {
+        let mut unreached_agent = None;
+        if self.member_id().is_none() {
+            unreached_agent = self.0.host.find_unreached_agent();
+        }
         let status = self.status();
         let view = self.view();
         let live_servers = view.servers.iter().filter(|it| it.is_alive).map(|it| it.name.clone());
@@ -162,8 +177,10 @@ impl EmbeddedMember {
             name: self.0.options.name.clone(),
             expected: self.0.options.expected_founders(),
             live_servers: live_servers.collect(),
-            lines: running.or_else(|| state.stored.as_ref().map(Membership::to_string)),
+            lines: running.or_else(|| state.stored.as_ref().map(|it| it.membership.to_string())),
             status,
+            old_data: state.old_data.as_ref().map(|path| path.display().to_string()),
+            unreached_agent,
             waits_for: state.waits_for.clone(),
         }
     }
@@ -174,7 +191,7 @@ impl EmbeddedMember {
         Some(SocketAddr::new(gossip.ip(), raft.port()))
     }
 
-    fn view(&self) -> Arc<ClusterView> {
+    pub(super) fn view(&self) -> Arc<ClusterView> {
         Arc::clone(&self.0.cluster.borrow())
     }
 
@@ -193,16 +210,14 @@ impl EmbeddedMember {
             if *has_stopped {
                 return Ok(());
             }
-            let (is_running, has_files) = {
-                let state = self.lock_state();
-                (state.running.is_some(), state.stored.is_some())
-            };
-            if is_running {
-                self.watch_running_member(&mut compared_at).await?;
-            } else if has_files {
-                self.start_member().await?;
-            } else {
-                self.take_first_step().await?;
+            let is_running = self.lock_state().running.is_some();
+            let stored = self.lock_state().stored.clone();
+            match stored {
+                Some(stored) if is_running => {
+                    self.watch_running_member(stored.id, &mut compared_at).await?;
+                }
+                Some(stored) => self.start_member(&stored).await?,
+                None => self.take_first_step().await?,
             }
             drop(has_stopped);
             sleep(ROUND_INTERVAL).await;
@@ -270,7 +285,9 @@ impl EmbeddedMember {
                 report.inspect_err(|error| tracing::debug!(server.name, error, "no report")).ok()
             });
         }
-        calls.join_all().await.into_iter().flatten().collect()
+        // Gossip may still list this server's address under its old name.
+        let reports = calls.join_all().await.into_iter().flatten();
+        reports.filter(|report: &ServerReport| report.name != self.0.options.name).collect()
     }
 
     async fn ask_to_join(&self, leader: &str) -> Result<(), String> {
@@ -282,19 +299,31 @@ impl EmbeddedMember {
     }
 
     async fn create_files(&self, membership: Membership) -> Result<(), MemberFailure> {
-        let own = find_server(&membership, &self.0.options.name).expect("the lines list it").id();
-        let (files, lines) = (self.0.files.clone(), membership.clone());
-        self.on_disk(move || files.create(&lines, own)).await?;
-        self.lock_state().stored = Some(membership);
+        let id = find_server(&membership, &self.0.options.name).expect("the lines list it").id();
+        let stored = StoredMember { id, membership };
+        let (files, written) = (self.0.files.clone(), stored.clone());
+        self.on_disk(move || files.create(&written)).await?;
+        self.lock_state().stored = Some(stored);
+        self.set_tag(MEMBER_ID_TAG, Some(&id.to_string()));
         Ok(())
     }
 
-    async fn start_member(&self) -> Result<(), MemberFailure> {
-        let name = &self.0.options.name;
-        if self.lock_state().stored.as_ref().is_some_and(|it| find_server(it, name).is_none()) {
+    async fn start_member(&self, stored: &StoredMember) -> Result<(), MemberFailure> {
+        let Some(line) = stored.membership.server(stored.id) else {
             return self.start_over().await;
+        };
+        if self.lock_state().is_copy {
+            return Ok(());
         }
-        self.update_files().await?;
+        let host = &self.0.host;
+        let view = host.has_met_cluster().then(|| ClusterView::current(host));
+        if let Some(why) = reason_to_wait(line, &self.0.options.name, view.as_ref()) {
+            let final_reason = reason_to_stay_out(stored.id, &self.ask_other_servers().await);
+            self.lock_state().is_copy = final_reason.is_some();
+            self.wait_for(final_reason.unwrap_or(why));
+            return Ok(());
+        }
+        self.update_files(stored.id).await?;
         let (files, options) = (self.0.files.clone(), self.0.options.clone());
         let tls = self.on_disk(move || files.write_config(&options)).await?;
         let (runner, config) = (Arc::clone(&self.0.runner), self.0.files.config_path());
@@ -305,12 +334,16 @@ impl EmbeddedMember {
         Ok(())
     }
 
-    async fn watch_running_member(&self, compared_at: &mut Instant) -> Result<(), MemberFailure> {
+    async fn watch_running_member(
+        &self,
+        id: i64,
+        compared_at: &mut Instant,
+    ) -> Result<(), MemberFailure> {
         if let Some(failure) = self.lock_state().running.as_ref().and_then(|it| it.failure()) {
             return Err(failure);
         }
         // A full disk must not stop a member that can ride it out.
-        if let Err(MemberFailure::Fatal(error)) = self.update_files().await {
+        if let Err(MemberFailure::Fatal(error)) = self.update_files(id).await {
             tracing::debug!(error, "cannot update the server's files");
         }
         let Some(status) = self.status() else { return Ok(()) };
@@ -319,19 +352,19 @@ impl EmbeddedMember {
         }
         let is_serving = status.mode().is_some();
         self.set_tag(ENSEMBLE_TAG, status.identity.as_deref().filter(|_| is_serving));
-        let is_voter = self.is_voter(&status);
+        let is_voter = self.is_named_voter(&status);
         if is_serving && !is_voter {
-            self.promote_self().await;
+            self.update_own_line(id).await;
         }
         if (is_serving && is_voter) || compared_at.elapsed() < COMPARE_INTERVAL {
             return Ok(());
         }
         *compared_at = Instant::now();
-        if self.was_removed(&status).await { self.start_over().await } else { Ok(()) }
+        if self.was_removed(id, &status).await { self.start_over().await } else { Ok(()) }
     }
 
-    /// Whether the leader's lines lack this member, which an operator has removed while it was away.
-    async fn was_removed(&self, own: &MemberStatus) -> bool {
+    /// Whether an operator has removed or replaced this member while it was away.
+    async fn was_removed(&self, id: i64, own: &MemberStatus) -> bool {
         let reports = self.ask_other_servers().await;
         let Some(leader) = reports.iter().find(|report| report.is_leader()) else { return false };
         let identity = leader.status.as_ref().and_then(|status| status.identity.as_ref());
@@ -344,8 +377,7 @@ impl EmbeddedMember {
             );
             return false;
         }
-        let Some(membership) = leader.membership() else { return false };
-        find_server(&membership, &self.0.options.name).map(|server| server.id()) != own.id
+        leader.membership().is_some_and(|lines| has_lost_member(id, &lines, &reports))
     }
 
     /// Gives up a member that the ensemble no longer has, so that the server joins as a new one.
@@ -354,12 +386,13 @@ impl EmbeddedMember {
         self.stop_running_member().await;
         let files = self.0.files.clone();
         let aside = self.on_disk(move || files.move_aside()).await?;
-        *self.lock_state() = MemberState::default();
+        *self.lock_state() = MemberState { old_data: Some(aside.clone()), ..Default::default() };
+        self.set_tag(MEMBER_ID_TAG, None);
         self.set_tag(STORE_TAG, Some(StoreRole::NewServer.tag_value()));
         self.set_tag(ENSEMBLE_TAG, None);
         tracing::warn!(
             old_data = %aside.display(),
-            "the ensemble has no member with this server's name, so it joins as a new one"
+            "this server has been removed from the ensemble or replaced, so it joins as a new one"
         );
         Ok(())
     }
@@ -370,16 +403,20 @@ impl EmbeddedMember {
     }
 
     /// Writes the servers' current addresses, and the certificates for the current gossip keys.
-    async fn update_files(&self) -> Result<(), MemberFailure> {
-        let options = &self.0.options;
+    async fn update_files(&self, id: i64) -> Result<(), MemberFailure> {
+        let (options, view) = (&self.0.options, self.view());
+        let Some(members) = self.report().membership() else { return Ok(()) };
+        let mut servers = servers_by_label(&members, &view);
+        // The view may not have this server's id yet.
+        let own = view.servers.iter().find(|server| server.name == options.name);
+        servers.extend(members.server(id).map(|line| label_of(line).to_owned()).zip(own));
         let mut hosts = self.lock_state().hosts.clone();
-        for server in &self.view().servers {
+        for (label, server) in servers {
             // The member listens on its own entry.
             let is_self = server.name == options.name;
             let ip = if is_self { options.bind.ip() } else { server.address.ip() };
             let raft = SocketAddr::new(ip, server.raft_port);
-            hosts
-                .insert(host_label(&server.name), ServerAddresses { raft, gossip: server.address });
+            hosts.insert(label, ServerAddresses { raft, gossip: server.address });
         }
         if hosts != self.lock_state().hosts {
             let (files, written) = (self.0.files.clone(), hosts.clone());

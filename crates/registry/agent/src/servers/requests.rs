@@ -92,6 +92,10 @@ pub(super) struct ServerReport {
     pub(super) lines: Option<String>,
     /// The member's status, if it runs.
     pub(super) status: Option<MemberStatus>,
+    /// The directory into which it has moved the data of an earlier member.
+    pub(super) old_data: Option<String>,
+    /// While it has no member: an agent that is in its catalog, but that gossip has not found.
+    pub(super) unreached_agent: Option<String>,
     /// Why it has no running member.
     pub(super) waits_for: String,
 }

@@ -13,7 +13,8 @@ use std::time::Duration;
 #[derive(Debug)]
 pub struct ServerStatusReader {
     dialer: Arc<ServerDialer>,
-    /// The server's node name.
+    id: i64,
+    /// The node name in the server's line.
     pub name: String,
     /// Its gossip address, unless the local server has never seen it.
     pub address: Option<SocketAddr>,
@@ -37,6 +38,7 @@ impl ServerStatusReader {
             let address = hosts.get(label_of(server)).map(|addresses| addresses.gossip);
             readers.push(ServerStatusReader {
                 dialer: Arc::clone(&dialer),
+                id: server.id(),
                 name: name_of(server),
                 address,
             });
@@ -52,7 +54,9 @@ impl ServerStatusReader {
         let address = self.address.ok_or("its address is unknown")?;
         let report: ServerReport =
             self.dialer.call_json(address, &ServerRequest::Describe, CALL_MAX).await?;
-        if report.name != self.name {
+        // A renamed server's line has the old name until there is a quorum.
+        let id = report.status.as_ref().and_then(|status| status.id);
+        if report.name != self.name && id != Some(self.id) {
             return Err(format!("the server at {address} is {:?}", report.name));
         }
         report.status.ok_or_else(|| format!("its member does not run: {}", report.waits_for))

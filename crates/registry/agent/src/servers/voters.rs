@@ -1,8 +1,9 @@
 //! Changes the members of the servers' ensemble through its log, and answers Consul's questions
 //! about them.
 
-use super::files::{find_server, label_of, name_of, server_line};
+use super::files::{find_server, label_of, name_of};
 use super::member::EmbeddedMember;
+use super::renaming::{holder, lines_with, other_holder};
 use crate::ensemble::EnsembleError;
 use consul::acl::{AccessLevel, ResourceKind};
 use consul::{ApiRequest, ApiResponse, QuorumEndpoint};
@@ -12,8 +13,11 @@ use serde_json::{Value, json};
 use wire::quorum::{Membership, PeerType, ServerSpec};
 
 impl EmbeddedMember {
-    pub(super) fn is_voter(&self, status: &MemberStatus) -> bool {
-        membership_of(status).zip(status.id).is_some_and(|(members, id)| members.is_voter(id))
+    /// Whether the member's line has a vote, and this server's name.
+    pub(super) fn is_named_voter(&self, status: &MemberStatus) -> bool {
+        let Some((members, id)) = membership_of(status).zip(status.id) else { return false };
+        members.is_voter(id)
+            && find_server(&members, &self.0.options.name).map(ServerSpec::id) == Some(id)
     }
 
     /// Whether this server belongs to an ensemble.
@@ -33,37 +37,50 @@ impl EmbeddedMember {
         Ok(())
     }
 
-    /// Turns this member from an observer into a voter. The next round retries after a failure.
-    pub(super) async fn promote_self(&self) {
+    /// Makes this member a voter under this server's name. The next round retries after a failure.
+    pub(super) async fn update_own_line(&self, id: i64) {
         let name = &self.0.options.name;
-        let promote = async {
+        let update = async {
             let (client, members) = self.read_members().await?;
-            let Some(own) = find_server(&members, name) else { return Ok(()) };
-            set_member(&client, &members, own.id(), name, PeerType::Participant).await
+            let Some(own) = members.server(id) else { return Ok(()) };
+            if name_of(own) != *name && other_holder(own, name, &self.view()).is_some() {
+                return Ok(());
+            }
+            set_member(&client, &members, id, name, PeerType::Participant).await
         };
-        if let Err(error) = promote.await {
-            tracing::debug!(%error, "this server cannot become a voter yet");
+        if let Err(error) = update.await {
+            tracing::debug!(%error, "this server cannot update its server line yet");
         }
     }
 
     /// Gives up this server's vote, unless it is the only one.
     pub(crate) async fn leave(&self) {
         self.stop_supervising().await;
-        if let Err(error) = self.remove_server(&self.0.options.name).await {
+        let Some(id) = self.member_id() else { return };
+        if let Err(error) = self.remove_member(|members| members.server(id)).await {
             tracing::warn!(%error, "this server leaves, but remains a voter");
         }
     }
 
-    /// Removes a server's member, if it has one.
+    /// Removes a server's member, unless it has none, or the member runs under a new name.
     pub(crate) async fn remove_server(&self, name: &str) -> Result<(), EnsembleError> {
+        let view = self.view();
+        let is_not_renamed = |line: &&ServerSpec| other_holder(line, name, &view).is_none();
+        self.remove_member(|members| find_server(members, name).filter(is_not_renamed)).await
+    }
+
+    async fn remove_member(
+        &self,
+        select: impl FnOnce(&Membership) -> Option<&ServerSpec>,
+    ) -> Result<(), EnsembleError> {
         let (client, members) = self.read_members().await?;
-        let Some(server) = find_server(&members, name) else { return Ok(()) };
+        let Some(server) = select(&members) else { return Ok(()) };
         if members.voters().eq([server.id()]) {
             return Err(refusal("the only voter cannot be removed"));
         }
         let leaving = Some(server.id().to_string());
         reconfigure(&client, &members, Reconfig { leaving, ..Reconfig::default() }).await?;
-        tracing::info!(name, "removed a server");
+        tracing::info!(name = name_of(server), "removed a server");
         Ok(())
     }
 
@@ -143,12 +160,11 @@ impl EmbeddedMember {
         let (Some(server), None) = (named.next(), named.next()) else {
             return Err(refusal("the peer was not found in the Raft configuration: give its id"));
         };
-        let name = name_of(server);
         // A server that runs would only join again.
-        if self.0.cluster.borrow().servers.iter().any(|it| it.name == name && it.is_alive) {
+        if holder(server, &self.view()).is_some() {
             return Err(refusal("that server is running: run `quorate agent leave` there"));
         }
-        self.remove_server(&name).await
+        self.remove_member(|members| members.server(server.id())).await
     }
 
     fn authorize(
@@ -172,7 +188,7 @@ fn leader_id(status: &MemberStatus) -> Option<i64> {
     Some(status.elections.last()?.leader)
 }
 
-/// Adds a member, or changes its role. The request lists all members, because a line that joins
+/// Adds a member, or changes its line. The request lists all members, because a line that joins
 /// would need a client port.
 async fn set_member(
     client: &Client,
@@ -181,10 +197,7 @@ async fn set_member(
     name: &str,
     role: PeerType,
 ) -> Result<(), EnsembleError> {
-    let mut lines = vec![server_line(id, name, role)];
-    for other in members.servers().filter(|other| other.id() != id) {
-        lines.push(server_line(other.id(), &name_of(other), other.role()));
-    }
+    let lines = lines_with(members, id, name, role);
     let change = Reconfig { members: Some(lines.join(",")), ..Reconfig::default() };
     reconfigure(client, members, change).await
 }

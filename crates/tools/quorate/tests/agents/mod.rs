@@ -8,9 +8,11 @@ mod failures;
 #[cfg(target_os = "linux")]
 mod memory;
 mod moves;
+mod renames;
 mod servers;
 mod startup;
 mod stored_acls;
+mod stores;
 
 use crate::command;
 use rustix::process::Signal;

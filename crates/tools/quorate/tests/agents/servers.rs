@@ -22,7 +22,7 @@ pub(super) fn new_server(name: &str, expected: usize, more: &str) -> Agent {
     server
 }
 
-fn write_server_file(server: &Agent, expected: usize) {
+pub(super) fn write_server_file(server: &Agent, expected: usize) {
     let port = free_port();
     let settings = format!(
         "server = true\nbootstrap_expect = {expected}\nports {{ server = {port}, serf_wan = -1 }}\n\
@@ -32,13 +32,13 @@ fn write_server_file(server: &Agent, expected: usize) {
 }
 
 /// Three servers that join each other, and have not started.
-fn three_servers(more: &str) -> [Agent; 3] {
+pub(super) fn three_servers(more: &str) -> [Agent; 3] {
     let servers = ["s1", "s2", "s3"].map(|name| new_server(name, 3, more));
     servers.iter().for_each(|server| server.write("conf/join.hcl", &join_all(&servers)));
     servers
 }
 
-fn join_all(agents: &[Agent]) -> String {
+pub(super) fn join_all(agents: &[Agent]) -> String {
     let addresses: Vec<String> =
         agents.iter().map(|it| format!("127.0.0.1:{}", it.gossip)).collect();
     format!("retry_join = {addresses:?}\n")
@@ -46,7 +46,7 @@ fn join_all(agents: &[Agent]) -> String {
 
 /// Waits until the ensemble has exactly these voters, and no other member.
 #[track_caller]
-fn has_voters(agent: &Agent, names: &[&str]) {
+pub(super) fn has_voters(agent: &Agent, names: &[&str]) {
     eventually("the voters", || {
         let response = agent.get("operator/raft/configuration?token=root");
         let body = response.split_once("\r\n\r\n").unwrap().1;
@@ -60,7 +60,7 @@ fn has_voters(agent: &Agent, names: &[&str]) {
 
 /// Waits until `quorate ensemble status` finds all members in sync.
 #[track_caller]
-fn is_healthy(server: &Agent) {
+pub(super) fn is_healthy(server: &Agent) {
     eventually("the ensemble is healthy", || {
         let (_, text) = server.run(&["ensemble", "status", "--config", "conf"]);
         (!text.starts_with("Healthy")).then_some(text)
