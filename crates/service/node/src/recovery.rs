@@ -357,7 +357,7 @@ fn catch_up_log_bytes_max<D: Disk>(disk: &D, dirs: &DataDirs, snapshot_factor: f
     Some((newest.first()?.len as f64 * snapshot_factor) as u64)
 }
 
-/// Restores ZooKeeper's files, unless their log has vanished.
+/// Restores ZooKeeper's files, unless their log has vanished, or their latest state is damaged.
 fn replay_txn_log<D: Disk>(
     disk: &D,
     dirs: &DataDirs,
@@ -366,6 +366,12 @@ fn replay_txn_log<D: Disk>(
 ) -> Result<RestoreReport, RecoverError> {
     storage::check_log_exists(disk, dirs)?;
     let report = open_recovery(disk, dirs, options)?.restore(restorer)?;
+    // After a restore or a state transfer, no log leads from an older snapshot to the newest one.
+    let newest = storage::list_snapshots(disk, &dirs.snapshots())?.into_iter().next();
+    if let Some(skipped) = newest.filter(|snapshot| snapshot.zxid > report.last.max(Zxid::ZERO)) {
+        let (path, last) = (skipped.path, report.last);
+        return Err(storage::Error::DamagedSnapshotAhead { path, last }.into());
+    }
     storage::update_log_marker(disk, dirs)?;
     Ok(report)
 }

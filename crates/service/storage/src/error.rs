@@ -123,6 +123,19 @@ pub enum Error {
         /// The error for the newest snapshot.
         newest: Box<Error>,
     },
+    /// The newest snapshot is invalid, and the log does not make up for it.
+    #[error(
+        "{}: this snapshot is damaged, and the other files end before it, at {last}. If the other \
+         members have a quorum, move all but myid out of this server's dataDir and dataLogDir, \
+         and let it synchronize. Otherwise restore a backup",
+        path.display()
+    )]
+    DamagedSnapshotAhead {
+        /// The snapshot.
+        path: PathBuf,
+        /// The last zxid that could be recovered.
+        last: Zxid,
+    },
     /// The log holds no such transaction.
     #[error("{}: no transaction {zxid} to truncate to", dir.display())]
     NotInLog {

@@ -55,6 +55,25 @@ fn a_member_begins_with_its_epochs_and_its_last_entries() {
     assert_eq!(durable(&disk), (DataDirState::Restored, expected));
 }
 
+/// A state transfer leaves a snapshot that no log leads to.
+#[test]
+fn a_member_does_not_fall_back_behind_a_damaged_snapshot() {
+    let whole = SimulatedDisk::default();
+    durable(&whole);
+    let older = dirs().snapshots().join("snapshot.0");
+    let path = dirs().snapshots().join("snapshot.7");
+    let bytes = whole.contents(&older).unwrap();
+    whole.install(&path, &bytes);
+    assert_eq!(durable(&whole.fork()).1.last, Zxid(7));
+    // The header, the znodes, and the end, without which a snapshot looks unfinished.
+    for byte in [1, bytes.len() / 2, bytes.len() - 1] {
+        let disk = whole.fork();
+        disk.flip_bit(&path, byte as u64 * 8);
+        let refused = recover(&disk).err().map(|error| error.to_string()).unwrap_or_default();
+        assert!(refused.contains("snapshot.7: this snapshot is damaged"), "byte {byte}");
+    }
+}
+
 #[test]
 fn a_flipped_bit_of_the_only_snapshot_is_refused_with_the_name_of_the_file() {
     let whole = SimulatedDisk::default();

@@ -135,6 +135,7 @@ fn storage_exit_code(error: &storage::Error) -> u8 {
         | Error::Gap { .. }
         | Error::NoSnapshot(_)
         | Error::NoValidSnapshot { .. }
+        | Error::DamagedSnapshotAhead { .. }
         | Error::NotInLog { .. }
         | Error::TooLate { .. }
         | Error::Superseded { .. }
