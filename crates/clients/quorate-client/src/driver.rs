@@ -54,6 +54,8 @@ pub(crate) struct Driver {
     watchers: HashMap<WatcherId, WatchEventSender>,
     /// The listener for each recipe's updates.
     listeners: HashMap<RecipeId, RecipeListener>,
+    /// The stopped recipes that are still cleaning up. They can end without another update.
+    stopping: Vec<RecipeId>,
     /// The connection attempt in progress.
     dial: Option<(LinkId, BoxFuture<'static, io::Result<NewConnection>>)>,
     /// The connection in use.
@@ -120,6 +122,7 @@ impl Driver {
             recent_addresses: RecentAddresses::default(),
             out: Vec::new(),
             recipe_updates: Vec::new(),
+            stopping: Vec::new(),
         }
     }
 
@@ -209,6 +212,9 @@ impl Driver {
                 self.listeners.remove(&id);
             }
         }
+        for id in self.stopping.extract_if(.., |id| !self.session.is_running(*id)) {
+            self.listeners.remove(&id);
+        }
     }
 
     fn perform_output(&mut self, output: Output) {
@@ -294,10 +300,8 @@ impl Driver {
                 });
             }
             DriverCommand::Stop(id) => {
+                self.stopping.push(id);
                 self.step_session(|session, now, out, update| session.stop(now, id, out, update));
-                if !self.session.is_running(id) {
-                    self.listeners.remove(&id); // the recipe had already ended
-                }
             }
             DriverCommand::DefaultAcl(acl) => self.session.set_default_acl(acl),
             DriverCommand::Close => self.feed_session(Input::CloseRequested),

@@ -166,6 +166,20 @@ impl LockQueueEntry {
         (1..).zip(&self.companions).map(name).collect()
     }
 
+    /// The path of the entry's znode, if `name` is its name or that of a companion. Another client
+    /// may have deleted the znode and left the companions.
+    pub(super) fn own_path_from(&self, name: &str) -> Option<String> {
+        if !self.is_own(name) {
+            return None;
+        }
+        if let Some((prefix, number)) = wire::split_sequential(name)
+            && let Some((offset, _)) = (1..).zip(&self.companions).find(|(_, it)| *it == prefix)
+        {
+            return Some(format!("{}{:010}", self.create_path(), number - offset));
+        }
+        Some(self.child(name))
+    }
+
     /// The sequence number in the path of the created znode; `None` if the counter has overflowed.
     pub(super) fn own_sequence_number(&self, path: &str) -> Option<i32> {
         let digits = path.strip_prefix(&self.create_path())?;

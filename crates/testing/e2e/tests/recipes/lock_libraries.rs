@@ -15,8 +15,9 @@ const CURATOR: &str = include_str!("lock_libraries/Locks.java");
 
 /// One of our commands, and the locks of kazoo and of Curator that it must exclude.
 const CONFLICTS: [(&[&str], &[&str], &[&str]); 5] = [
-    (&["lock"], &["lock", "read"], &["lock", "read", "write"]),
-    (&["lock", "--shared"], &["lock"], &["lock", "write"]),
+    (&["lock"], &["lock", "read", "write"], &["lock", "read", "write"]),
+    // The plain lock of kazoo waits for no reader, not even for those of kazoo.
+    (&["lock", "--shared"], &["write"], &["lock", "write"]),
     (&["elect"], &["lock"], &["latch", "lock"]),
     (&["lock", "--layout", "kazoo"], &["lock"], &[]),
     (&["lock", "--layout", "curator"], &[], &["lock"]),

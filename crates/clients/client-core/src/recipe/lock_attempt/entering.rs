@@ -3,7 +3,7 @@
 use super::super::exactly_once::unwrap_multi_error;
 use super::super::{LossReason, NamingScheme, RecipeOutput, RecipeUpdate};
 use super::{AttemptStage, LockAttempt, OwnLockZnode, ask, atomic_request};
-use crate::{ChildNames, Error, LockQueueEntry, MultiWriteOp, OpResult, Reply, Request, ZnodeMode};
+use crate::{ChildNames, Error, MultiWriteOp, OpResult, Reply, Request, ZnodeMode};
 use bytes::Bytes;
 use wire::ErrorCode;
 
@@ -108,14 +108,13 @@ impl LockAttempt {
     /// Looks for this entry's znode. By now, every request that this session sent on earlier
     /// connections has either been applied or never will be.
     pub(super) fn find_own_znode(&mut self, names: &ChildNames, out: &mut Vec<RecipeOutput>) {
-        let is_own = |name: &str| self.entry.is_own(name) && !LockQueueEntry::is_companion(name);
-        let Some(name) = names.iter().find(|name| is_own(name)) else {
+        let Some(path) = names.iter().find_map(|name| self.entry.own_path_from(&name)) else {
             if self.is_stopped {
                 return self.end(RecipeUpdate::Left, out);
             }
             return self.create_and_list(out);
         };
-        self.wait_with_znode(&self.entry.child(&name), 0, out);
+        self.wait_with_znode(&path, 0, out);
         if self.stage == AttemptStage::Waiting {
             self.watch_own(ask::OWN, out);
             self.list_relevant_children(out);

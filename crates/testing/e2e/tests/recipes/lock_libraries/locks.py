@@ -6,10 +6,11 @@ from kazoo.client import KazooClient
 
 client = KazooClient(sys.argv[1])
 client.start()
+# kazoo's Election is a Lock.
+locks = {"lock": client.Lock, "read": client.ReadLock, "write": client.WriteLock}
 print("ready", flush=True)
 while kind := sys.stdin.readline().strip():
-    # kazoo's Election is a Lock.
-    with client.ReadLock("/locks/a") if kind == "read" else client.Lock("/locks/a"):
+    with locks[kind]("/locks/a"):
         print("held", flush=True)
         sys.stdin.readline()
     print("released", flush=True)
