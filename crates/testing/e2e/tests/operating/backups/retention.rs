@@ -231,7 +231,10 @@ fn a_standalone_server_keeps_the_backups_from_before_a_loss() -> Result<()> {
         assert_eq!(scratch.path().read_dir()?.count(), kept);
         server.stop()?;
         if is_lost {
-            std::fs::remove_file(server.data_directory().join("version-2/log.1"))?;
+            // This is the directory as an older snapshot of the disk has it.
+            for name in ["log.1", "quorate.has-log"] {
+                std::fs::remove_file(server.data_directory().join("version-2").join(name))?;
+            }
         }
         server.start_again()?;
     }
