@@ -268,7 +268,7 @@ fn an_invalid_file_is_refused_before_the_first_write() {
         (json!({ "path": "/none/child", "acl": open }), "/t/none is missing"),
         (json!({ "path": "/text", "acl": [] }), "the ACL is empty"),
         (json!({ "path": "/text", "acl": acl(99, "world", "anyone") }), "not 99"),
-        (json!({ "path": "/text", "acl": acl(31, "world", "all") }), "world:anyone"),
+        (json!({ "path": "/text", "acl": acl(31, "World", "anyone") }), "refuses the ACL"),
         (json!({ "path": "/text", "acl": acl(31, "digest", "anna:x") }), "is hidden"),
     ] {
         let nodes = [json!({ "path": "", "text": "changed", "acl": open }), node];

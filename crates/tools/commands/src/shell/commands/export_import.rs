@@ -17,7 +17,9 @@ use crate::shell::state::Shell;
 use crate::shell::subtree::{self, IN_FLIGHT_MAX};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use quorate_client::{Acl, AuthId, Client, Error, Transaction, if_there, perms};
+use quorate_client::{
+    Acl, AuthId, Client, Error, ErrorCode, Transaction, ZnodeMode, if_there, perms,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -51,7 +53,7 @@ struct ExportedNode {
     ephemeral: bool,
 }
 
-#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ExportedAclEntry {
     /// The permissions as bits: 1 read, 2 write, 4 create, 8 delete, 16 admin.
@@ -104,20 +106,15 @@ impl ExportedNode {
 }
 
 impl ExportedAclEntry {
-    /// Only the servers know which other schemes they have.
     fn check(&self) -> Result<(), String> {
         let ExportedAclEntry { perms, scheme, id } = self;
         if !(0..=perms::ALL).contains(perms) {
             return Err(format!("perms must be between 0 and {}, not {perms}", perms::ALL));
         }
-        match (scheme.as_str(), id.split_once(':')) {
-            ("digest", Some((_, "x"))) => Err(format!(
-                "the password hash of {id:?} is hidden: export with the admin permission"
-            )),
-            ("world", _) if id != "anyone" => Err(format!("world:{id} must be world:anyone")),
-            ("digest", None) | ("", _) => Err(format!("{scheme}:{id} is not a valid identity")),
-            _ => Ok(()),
+        if scheme == "digest" && id.ends_with(":x") {
+            return Err(format!("the hash in {id:?} is hidden: export with the admin permission"));
         }
+        Ok(())
     }
 }
 
@@ -219,6 +216,9 @@ pub(crate) async fn import(shell: &mut Shell, parsed: &ParsedLine) -> Result<(),
             return Err(invalid(format!("{path} is missing, or follows its children")).into());
         }
     }
+    if let Some(node) = find_refused_acl(&client, &export, &root).await {
+        return Err(invalid(format!("node {:?}: the server refuses the ACL", node.path)).into());
+    }
     let (mut made, mut changed, mut left_out) = (0, 0, 0);
     for node in &export.nodes {
         if node.ephemeral {
@@ -258,6 +258,29 @@ pub(crate) async fn import(shell: &mut Shell, parsed: &ParsedLine) -> Result<(),
         ));
     }
     Ok(())
+}
+
+/// Only the servers know their ACL schemes. This asks them, with transactions that cannot commit.
+async fn find_refused_acl<'a>(
+    client: &Client,
+    export: &'a ExportFile,
+    root: &str,
+) -> Option<&'a ExportedNode> {
+    let (path, mut tried) = (join_path(root, "/trial-"), BTreeSet::new());
+    for node in &export.nodes {
+        if node.ephemeral || !tried.insert(&node.acl) {
+            continue;
+        }
+        let mode = ZnodeMode::PersistentSequential;
+        let create = Transaction::new().create_with_acl(&path, "", mode, node.acl());
+        let trial = client.multi(create.check("/", Some(0)).check("/", Some(1))).await;
+        if let Err(Error::Transaction { index: 0, error }) = trial
+            && *error == Error::Refused(ErrorCode::InvalidAcl)
+        {
+            return Some(node);
+        }
+    }
+    None
 }
 
 /// Replaces a node's data. The client can write null data only in a transaction.
