@@ -136,7 +136,7 @@ async def with_client(
 
 def main() -> int:
     warnings.simplefilter("ignore")
-    logging.getLogger("sqlalchemy").disabled = True
+    logging.getLogger("sqlalchemy").setLevel(logging.CRITICAL)  # it logs each lost connection
     barrier.create_table(databases.shop())
     kinds = clients(databases, DRIVER)
     kinds["bank"]["psycopg2 behind PgBouncer"] = lambda: Client(psycopg2.connect(POOLER.postgres))
