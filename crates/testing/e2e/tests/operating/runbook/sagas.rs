@@ -114,7 +114,7 @@ fn serve(mut stream: &TcpStream, service: &Mutex<ServiceState>) -> Result<()> {
     let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
     let mut body = vec![0; length.context("no length")?.parse()?];
     reader.read_exact(&mut body)?;
-    let path = head.split(' ').nth(1).context("no path")?.trim_start_matches('/');
+    let path = head.split([' ', '?']).nth(1).context("no path")?.trim_start_matches('/');
     let mut service = service.lock().expect("no thread panics");
     let call = format!("{path} {}", String::from_utf8(body)?);
     let status = if service.broken.contains(&path) {
