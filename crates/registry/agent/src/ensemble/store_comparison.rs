@@ -5,7 +5,7 @@
 //!
 //! Invariant: a verdict holds for one ZooKeeper session, because the next may be in another store.
 
-use super::{ConnectionState, EnsembleClient, EnsembleError, RETRY_DELAY};
+use super::{ConnectionState, EnsembleClient, EnsembleError, REQUEST_MAX, RETRY_DELAY};
 use crate::cluster_view::{ClusterView, ClusterWatch, StoreRole};
 use crate::options::AgentOptions;
 use crate::store::read_store_id;
@@ -188,12 +188,13 @@ impl StoreComparison {
     }
 
     async fn serve(&mut self) {
+        // Requests must not wait for this agent's disk.
+        self.publish(None);
         if self.claim.standing != Standing::Serving {
             self.claim.standing = Standing::Serving;
             self.advertise();
             self.save_id(self.claim.id.clone()).await;
         }
-        self.publish(None);
     }
 
     async fn refuse(&mut self, own: &StoreUser, winner: &StoreUser) {
@@ -287,6 +288,6 @@ const NOT_JOINED: &str = "No known Consul servers: this agent has not joined its
     does not know whether the other agents have the same ensemble";
 /// Twice the interval at which an agent that serves contacts its missing join addresses.
 const LISTEN_TIME: Duration = Duration::from_secs(2);
-/// How long a request waits for a verdict. It covers [`LISTEN_TIME`].
-const VERDICT_MAX: Duration = Duration::from_secs(4);
+/// How long a request waits for a verdict, which also needs responses from the ensemble.
+const VERDICT_MAX: Duration = LISTEN_TIME.saturating_add(REQUEST_MAX);
 const SMALL_CLUSTER_MAX: usize = 50;
