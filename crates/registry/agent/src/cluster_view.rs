@@ -7,7 +7,7 @@ use crate::consul_bridge::BRIDGE_TAG;
 use crate::host::GossipHost;
 use crate::options::AgentOptions;
 use crate::store::read_store_id;
-use crate::store_choice::{Standing, StoreClaim, StoreUser};
+use crate::store_choice::{ClaimStatus, StoreClaim, StoreUser};
 use agent_core::{AgentCore, ENSEMBLE_TAG, MEMBER_ID_TAG, STORE_CLAIM_TAG, STORE_TAG, member_tags};
 use consul::ApiResponse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -156,7 +156,7 @@ impl ClusterView {
             let mut tags = member_tags(&member);
             let role = tags.get(STORE_TAG).and_then(|value| StoreRole::from_tag_value(value));
             let claim = tags.get(STORE_CLAIM_TAG).and_then(|it| StoreClaim::from_tag_value(it));
-            if claim.as_ref().is_some_and(|claim| claim.standing != Standing::Serving) {
+            if claim.as_ref().is_some_and(|claim| claim.status != ClaimStatus::Serving) {
                 tags.remove(ENSEMBLE_TAG);
             }
             if let Some(role @ (StoreRole::External | StoreRole::Member)) = role

@@ -2,7 +2,7 @@
 //! grant the same lock.
 //!
 //! Every agent with an ensemble advertises a [`StoreClaim`]. The store with the most agents that
-//! serve it wins, and agents of a lower [`Standing`] only break a tie. An agent of any other store
+//! serve it wins, and agents of a lower [`ClaimStatus`] only break a tie. An agent of any other store
 //! refuses. A copy of a store has the original's id, so an agent also looks for the others'
 //! presence znodes in its own store.
 //!
@@ -20,14 +20,14 @@ use swim::MemberLiveness;
 pub(crate) struct StoreClaim {
     /// `None` if the agent has never reached its store.
     pub(crate) id: Option<String>,
-    pub(crate) standing: Standing,
+    pub(crate) status: ClaimStatus,
     /// Whether the agent has a presence znode in its store.
     pub(crate) is_present: bool,
 }
 
 /// How much an agent counts for its store, from the most to the least.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Standing {
+pub(crate) enum ClaimStatus {
     Serving,
     /// The agent served the store until it restarted or lost its session, or it has the store's data.
     Returning,
@@ -78,28 +78,28 @@ pub(crate) fn choose_store<'u>(
     if let Some(server) = others.iter().find(|other| never_yields_to(other, own)) {
         return StoreChoice::Refuse(server);
     }
-    let mut votes = BTreeMap::from([(Store::Own, vec![(own.standing(), own)])]);
+    let mut votes = BTreeMap::from([(Store::Own, vec![(own.status(), own)])]);
     for other in others {
-        if let Some((store, standing)) = vote_of(other, own, present.contains(&other.name)) {
-            votes.entry(store).or_default().push((standing, other));
+        if let Some((store, status)) = vote_of(other, own, present.contains(&other.name)) {
+            votes.entry(store).or_default().push((status, other));
         }
     }
     for voters in votes.values_mut() {
-        voters.sort_by_key(|(standing, user)| (*standing, user.started, &user.name));
+        voters.sort_by_key(|(status, user)| (*status, user.started, &user.name));
     }
     let winner = votes.iter().max_by_key(|(_, voters)| weight(voters));
     let (store, voters) = winner.expect("the agent votes for its own store");
-    let (standing, first) = voters[0];
+    let (status, first) = voters[0];
     if *store != Store::Own {
         return StoreChoice::Refuse(first);
     }
-    if standing == Standing::Serving { StoreChoice::Join } else { StoreChoice::Begin }
+    if status == ClaimStatus::Serving { StoreChoice::Join } else { StoreChoice::Begin }
 }
 
 /// Whether an agent that serves must choose again, because another store may be served too.
 pub(crate) fn is_contested(own: &StoreUser, others: &[StoreUser]) -> bool {
     let serves_other_store =
-        |other: &StoreUser| other.standing() == Standing::Serving && other.id() != own.id();
+        |other: &StoreUser| other.status() == ClaimStatus::Serving && other.id() != own.id();
     others.iter().any(|other| serves_other_store(other) || never_yields_to(other, own))
 }
 
@@ -115,11 +115,11 @@ fn vote_of<'u>(
     other: &'u StoreUser,
     own: &StoreUser,
     is_in_own_store: bool,
-) -> Option<(Store<'u>, Standing)> {
+) -> Option<(Store<'u>, ClaimStatus)> {
     let Some(claim) = &other.claim else { return vote_of_release_1_2(other, own, is_in_own_store) };
     let is_alive = other.liveness.is_living();
-    let standing = other.standing();
-    if standing == Standing::New && !is_alive {
+    let status = other.status();
+    if status == ClaimStatus::New && !is_alive {
         return None;
     }
     let store = match other.id() {
@@ -131,7 +131,7 @@ fn vote_of<'u>(
         Some(_) if is_alive && claim.is_present && !is_in_own_store => Store::Unnamed,
         Some(_) => Store::Own,
     };
-    Some((store, standing))
+    Some((store, status))
 }
 
 /// Such an agent has no claim, so only its presence shows which store it has. Beside servers it
@@ -140,22 +140,22 @@ fn vote_of_release_1_2(
     other: &StoreUser,
     own: &StoreUser,
     is_in_own_store: bool,
-) -> Option<(Store<'static>, Standing)> {
+) -> Option<(Store<'static>, ClaimStatus)> {
     if [own.role, other.role] != [StoreRole::External; 2] || !other.liveness.is_living() {
         return None;
     }
     if is_in_own_store {
-        return Some((Store::Own, Standing::Serving));
+        return Some((Store::Own, ClaimStatus::Serving));
     }
     // It may only be cut off from the ensemble, so it must not outvote all agents after an outage.
-    Some((Store::Unnamed, own.standing().min(Standing::Returning)))
+    Some((Store::Unnamed, own.status().min(ClaimStatus::Returning)))
 }
 
-/// How many voters have each standing. The agent that started first breaks a tie.
-fn weight<'u>(voters: &[(Standing, &'u StoreUser)]) -> ([usize; 4], Reverse<(u64, &'u str)>) {
+/// How many voters have each status. The agent that started first breaks a tie.
+fn weight<'u>(voters: &[(ClaimStatus, &'u StoreUser)]) -> ([usize; 4], Reverse<(u64, &'u str)>) {
     let mut counts = [0; 4];
-    for (standing, _) in voters {
-        counts[*standing as usize] += 1;
+    for (status, _) in voters {
+        counts[*status as usize] += 1;
     }
     let (_, first) = voters[0];
     (counts, Reverse((first.started, &first.name)))
@@ -166,32 +166,33 @@ impl StoreUser {
         self.claim.as_ref()?.id.as_deref()
     }
 
-    pub(crate) fn standing(&self) -> Standing {
-        let mut standing = self.claim.as_ref().map_or(Standing::New, |claim| claim.standing);
+    pub(crate) fn status(&self) -> ClaimStatus {
+        let mut status = self.claim.as_ref().map_or(ClaimStatus::New, |claim| claim.status);
         if self.role == StoreRole::Member {
-            standing = standing.min(Standing::Returning);
+            status = status.min(ClaimStatus::Returning);
         }
         if self.liveness == MemberLiveness::Left {
-            standing = standing.max(Standing::Left);
+            status = status.max(ClaimStatus::Left);
         }
-        standing
+        status
     }
 }
 
 impl StoreClaim {
     /// The claim of an agent that has just started, and that last served the store with this id.
     pub(crate) fn at_start(id: Option<String>) -> StoreClaim {
-        let standing = if id.is_some() { Standing::Returning } else { Standing::New };
-        StoreClaim { id, standing, is_present: false }
+        let status = if id.is_some() { ClaimStatus::Returning } else { ClaimStatus::New };
+        StoreClaim { id, status, is_present: false }
     }
 
     /// Reads what [`fmt::Display`] has written.
     pub(crate) fn from_tag_value(value: &str) -> Option<StoreClaim> {
         let mut words = value.split(' ');
-        let (standing, presence) = (words.next()?, words.next()?);
-        let mut standings = [Standing::Serving, Standing::Returning, Standing::New].into_iter();
+        let (status, presence) = (words.next()?, words.next()?);
+        let mut statuses =
+            [ClaimStatus::Serving, ClaimStatus::Returning, ClaimStatus::New].into_iter();
         Some(StoreClaim {
-            standing: standings.find(|it| it.word() == standing)?,
+            status: statuses.find(|it| it.word() == status)?,
             is_present: presence == "present",
             id: words.next().map(str::to_owned),
         })
@@ -201,18 +202,18 @@ impl StoreClaim {
 impl fmt::Display for StoreClaim {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let presence = if self.is_present { "present" } else { "absent" };
-        write!(f, "{} {presence}", self.standing.word())?;
+        write!(f, "{} {presence}", self.status.word())?;
         self.id.as_ref().map_or(Ok(()), |id| write!(f, " {id}"))
     }
 }
 
-impl Standing {
+impl ClaimStatus {
     fn word(self) -> &'static str {
         match self {
-            Standing::Serving => "serving",
-            Standing::Returning => "returning",
-            Standing::Left => "left",
-            Standing::New => "new",
+            ClaimStatus::Serving => "serving",
+            ClaimStatus::Returning => "returning",
+            ClaimStatus::Left => "left",
+            ClaimStatus::New => "new",
         }
     }
 }

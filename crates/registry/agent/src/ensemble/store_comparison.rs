@@ -10,7 +10,7 @@ use crate::cluster_view::{ClusterView, ClusterWatch, StoreRole};
 use crate::options::AgentOptions;
 use crate::store::read_store_id;
 use crate::store_choice::{
-    Standing, StoreChoice, StoreClaim, StoreUser, choose_store, is_contested,
+    ClaimStatus, StoreChoice, StoreClaim, StoreUser, choose_store, is_contested,
 };
 use agent_core::STORE_CLAIM_TAG;
 use base::Time;
@@ -98,7 +98,7 @@ impl StoreComparison {
                 self.suspend();
             }
             self.advertise();
-            if self.claim.standing == Standing::Serving && joined_at.elapsed() >= RETRY_DELAY {
+            if self.claim.status == ClaimStatus::Serving && joined_at.elapsed() >= RETRY_DELAY {
                 joined_at = Instant::now();
                 self.contact_missing_seeds();
             }
@@ -119,14 +119,14 @@ impl StoreComparison {
             self.read_id(&client).await?;
         }
         let own = self.own_user();
-        let is_serving = self.claim.standing == Standing::Serving;
+        let is_serving = self.claim.status == ClaimStatus::Serving;
         if is_serving && !is_contested(&own, &self.cluster.borrow().other_store_users) {
             return Ok(RETRY_DELAY);
         }
         let host = self.ensemble.0.host.clone();
         let has_listened = host.now().since(Time::ZERO) >= self.listen_time;
         // An agent that returns alone is like one that a partition has cut off all along.
-        let may_begin = own.standing() == Standing::Returning || host.has_joined();
+        let may_begin = own.status() == ClaimStatus::Returning || host.has_joined();
         let others = ClusterView::current(&host).other_store_users;
         let present = self.read_present(&client, &others).await?;
         match choose_store(&own, &others, &present) {
@@ -190,8 +190,8 @@ impl StoreComparison {
     async fn serve(&mut self) {
         // Requests must not wait for this agent's disk.
         self.publish(None);
-        if self.claim.standing != Standing::Serving {
-            self.claim.standing = Standing::Serving;
+        if self.claim.status != ClaimStatus::Serving {
+            self.claim.status = ClaimStatus::Serving;
             self.advertise();
             self.save_id(self.claim.id.clone()).await;
         }
@@ -199,19 +199,19 @@ impl StoreComparison {
 
     async fn refuse(&mut self, own: &StoreUser, winner: &StoreUser) {
         self.publish(Some(refusal_text(own, winner)));
-        let has_lost = winner.standing() == Standing::Serving && winner.id() != own.id();
-        if has_lost && self.claim.standing != Standing::New {
+        let has_lost = winner.status() == ClaimStatus::Serving && winner.id() != own.id();
+        if has_lost && self.claim.status != ClaimStatus::New {
             // Otherwise this agent would count for its store again when the others restart.
-            self.claim.standing = Standing::New;
+            self.claim.status = ClaimStatus::New;
             self.save_id(None).await;
         }
-        self.claim.standing = self.claim.standing.max(Standing::Returning);
+        self.claim.status = self.claim.status.max(ClaimStatus::Returning);
     }
 
     /// Stops serving until the agent has read the id and compared it again.
     fn suspend(&mut self) {
         self.ensemble.0.store_verdict.send_replace(None);
-        self.claim.standing = self.claim.standing.max(Standing::Returning);
+        self.claim.status = self.claim.status.max(ClaimStatus::Returning);
         self.claim.is_present = false;
         self.deletion = None;
     }

@@ -1,3 +1,5 @@
+//! Tests of the choice between stores.
+
 use super::{StoreChoice, StoreClaim, StoreUser, choose_store, is_contested};
 use crate::cluster_view::StoreRole;
 use swim::MemberLiveness;
