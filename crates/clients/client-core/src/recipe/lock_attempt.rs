@@ -37,6 +37,8 @@ pub struct LockAttempt {
     data: Bytes,
     acl: Vec<Acl>,
     stage: AttemptStage,
+    /// The session's id, once it has connected.
+    session: Option<i64>,
     /// This entry's znode, once it is known.
     own: Option<OwnLockZnode>,
     /// The part of the queue that was requested by the listing now in flight.
@@ -116,6 +118,7 @@ impl LockAttempt {
             data,
             acl,
             stage: AttemptStage::Entering,
+            session: None,
             own: None,
             listing: None,
             is_stopped: false,
@@ -328,10 +331,8 @@ impl Recipe for LockAttempt {
             RecipeInput::Changed(_) if self.stage == AttemptStage::Waiting => {
                 self.list_relevant_children(out)
             }
-            RecipeInput::Changed(_)
-            | RecipeInput::Event(..)
-            | RecipeInput::Disconnected
-            | RecipeInput::Connected(_) => {}
+            RecipeInput::Changed(_) | RecipeInput::Event(..) | RecipeInput::Disconnected => {}
+            RecipeInput::Connected(session) => self.session = Some(session),
             RecipeInput::Doubtful => {
                 self.is_session_in_doubt = true;
                 if self.stage == AttemptStage::Holding

@@ -66,6 +66,34 @@ fn begun() -> (LockAttempt, Vec<RecipeOutput>) {
     (place, outputs)
 }
 
+/// One znode of a reader is named by its number alone, and would block Curator's mutex.
+#[test]
+fn a_reader_deletes_its_last_znode_unless_another_session_has_that_name() {
+    for (owner, is_deleted) in [(5, true), (6, false)] {
+        let entry = LockQueueEntry::for_all_libraries("/l", LockMode::Read, 7);
+        let created = Reply::Created(format!("{}0000000001", entry.create_path()), Stat::default());
+        let mut attempt = LockAttempt::new(entry, Bytes::new(), Acl::open());
+        let mut outputs = Vec::new();
+        attempt.handle(RecipeInput::Connected(5), &mut outputs);
+        attempt.handle(RecipeInput::Begun, &mut outputs);
+        let RecipeOutput::Ask(create, _) = outputs[0] else { panic!("{outputs:?}") };
+        attempt.handle(RecipeInput::Answered(create, Ok(created)), &mut outputs);
+        attempt.handle(RecipeInput::Stopped, &mut outputs);
+
+        let missing = Err(Error::MultiRefused { index: 0, code: ErrorCode::NoNode.number() });
+        let last = Ok(Reply::Exists(Some(Stat { ephemeral_owner: owner, ..Stat::default() })));
+        for outcome in [missing.clone(), missing, last] {
+            let Some(RecipeOutput::Ask(id, _)) = outputs.pop() else { panic!("{outputs:?}") };
+            attempt.handle(RecipeInput::Answered(id, outcome), &mut outputs);
+        }
+        let deleted = match outputs.pop() {
+            Some(RecipeOutput::Ask(_, Request::Write(MultiWriteOp::Delete { path, .. }))) => path,
+            _ => String::new(),
+        };
+        assert_eq!(deleted == "/l/0000000003", is_deleted, "owner {owner}");
+    }
+}
+
 /// If all waiters watched the holder, every release would wake all of them.
 #[test]
 fn a_waiter_watches_only_its_predecessor() {

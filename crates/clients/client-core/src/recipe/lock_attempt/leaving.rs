@@ -3,7 +3,7 @@
 use super::super::exactly_once::unwrap_multi_error;
 use super::super::{LossReason, RecipeOutput, RecipeUpdate};
 use super::{AttemptStage, LockAttempt, ask, atomic_request};
-use crate::{ANY_VERSION, Error, MultiWriteOp, Reply};
+use crate::{ANY_VERSION, Error, MultiWriteOp, Reply, Request};
 use wire::ErrorCode;
 
 impl LockAttempt {
@@ -59,11 +59,20 @@ impl LockAttempt {
 
     fn delete_own_znode(&mut self, out: &mut Vec<RecipeOutput>) {
         let names = self.own.as_ref().map_or(&[][..], |own| &own.remaining);
-        // A name without the unique prefix may belong to another entry by now, if the parent was
-        // recreated. It is certainly this entry's only while a name with the prefix exists.
-        if !names.iter().any(|name| self.entry.is_own(name)) {
-            return self.end_leaving(out);
+        match names {
+            [] => self.end_leaving(out),
+            // A name without the unique prefix may belong to another entry by now, if the parent
+            // was recreated. It is certainly this entry's only while a name with the prefix exists.
+            [name] if !self.entry.is_own(name) => {
+                let request = Request::Exists { path: self.entry.child(name), watch: None };
+                out.push(RecipeOutput::Ask(ask::DELETE, request));
+            }
+            [..] => self.send_deletes(out),
         }
+    }
+
+    fn send_deletes(&self, out: &mut Vec<RecipeOutput>) {
+        let names = self.own.as_ref().map_or(&[][..], |own| &own.remaining);
         let delete = |name: &String| MultiWriteOp::Delete {
             path: self.entry.child(name),
             version: ANY_VERSION,
@@ -81,7 +90,10 @@ impl LockAttempt {
     ) {
         match outcome {
             // Safe to retry: no other client would recreate this znode.
-            Err(Error::Unknown) => self.delete_own_znode(out),
+            Err(Error::Unknown | Error::ConnectionLost) => self.delete_own_znode(out),
+            Ok(Reply::Exists(Some(stat))) if Some(stat.ephemeral_owner) == self.session => {
+                self.send_deletes(out);
+            }
             Ok(_) | Err(Error::Refused(ErrorCode::NoNode)) => self.end_leaving(out),
             Err(Error::MultiRefused { index, code })
                 if code == ErrorCode::NoNode.number()
