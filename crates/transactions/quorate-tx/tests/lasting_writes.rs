@@ -44,10 +44,11 @@ async fn run_in_shop(
     match ending {
         Ending::Commit => transaction.commit().await.map(drop),
         Ending::RollBack => transaction.roll_back().await,
-        Ending::FailedCommit => match transaction.commit().await.unwrap_err() {
-            Error::Aborted(AbortCause::Database { .. }) => Ok(()),
-            error => Err(error),
-        },
+        Ending::FailedCommit => {
+            let error = transaction.commit().await.unwrap_err();
+            let is_rolled_back = matches!(error, Error::Aborted(AbortCause::Database { .. }));
+            if is_rolled_back { Ok(()) } else { Err(error) }
+        }
     }
 }
 

@@ -21,7 +21,7 @@ struct MutexScenario(i64);
 impl Scenario for MutexScenario {
     fn begin(harness: &mut Harness<MutexScenario>, _: usize) -> Box<dyn Recipe> {
         let random = harness.random();
-        let entry = if random % 3 == 0 {
+        let entry = if random.is_multiple_of(3) {
             LockQueueEntry::new(PARENT, NamingScheme::Curator, LockMode::Lock, random)
         } else {
             LockQueueEntry::for_all_libraries(PARENT, LockMode::Lock, random)
