@@ -108,6 +108,15 @@ impl HealthAssessment {
             }
             return Some(advice);
         }
+        let lost = running.ids_where(|status| status.is_vote_suspended);
+        if running.are_all_empty() && recovery.is_none() && !lost.is_empty() {
+            return Some(format!(
+                "No member has data, and the members {} have had some. Put their volumes back, or \
+                 restore a backup. To start anew instead, stop all members, and move everything but \
+                 myid out of their dataDir and dataLogDir.",
+                join_list(&lost)
+            ));
+        }
         if recovery.is_none() && running.are_all_awaiting_init() {
             return Some(INIT.to_owned());
         }

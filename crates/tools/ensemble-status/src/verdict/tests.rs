@@ -152,6 +152,14 @@ fn a_server_that_was_not_asked_is_named_if_it_has_displaced_its_successor() {
 }
 
 #[test]
+fn the_next_step_says_how_members_that_have_all_lost_their_data_start_anew() {
+    let lost = |id| MemberStatus { is_empty: true, is_vote_suspended: true, ..member(id, "", 3) };
+    let state = polled([1, 2, 3].map(lost).map(Some));
+    let advice = super::EnsembleStatus::of(&state, 0).next_step.unwrap();
+    assert!(advice.contains("To start anew instead"), "{advice}");
+}
+
+#[test]
 fn the_next_step_names_a_failed_disk() {
     let alarms = vec![Alarm { name: "disk_failure".to_owned(), message: "full".to_owned() }];
     let state = polled([Some(member(1, "", 3)), Some(MemberStatus { alarms, ..member(2, "", 3) })]);
