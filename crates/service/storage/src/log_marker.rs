@@ -31,8 +31,12 @@ pub fn check_log_exists<D: Disk>(disk: &D, dirs: &DataDirs) -> Result<(), Error>
 /// Fails if there is a snapshot. The caller has found that its log is gone.
 ///
 /// # Errors
-/// [`Error::LostLogs`], [`Error::Io`].
+/// [`Error::LostLogs`], [`Error::Io`], or [`Error::LogsAmongSnapshots`] if the log has stayed behind
+/// when `dataLogDir` was set.
 pub fn refuse_snapshots_without_log<D: Disk>(disk: &D, dirs: &DataDirs) -> Result<(), Error> {
+    if !list_logs(disk, &dirs.snapshots())?.is_empty() {
+        return Err(Error::LogsAmongSnapshots(dirs.snapshots()));
+    }
     match list_snapshots(disk, &dirs.snapshots())?.into_iter().next() {
         Some(newest) => Err(Error::LostLogs { logs: dirs.logs(), snapshot: newest.path }),
         None => Ok(()),

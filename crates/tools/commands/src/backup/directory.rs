@@ -45,6 +45,10 @@ pub(crate) fn read_state(
     if engine != EngineKind::Zab {
         return state_from_journal(&journal_reader(&disk, engine, dirs), point);
     }
+    // Without `log`, this may be a copy of `dataDir` alone; see `has_no_log`.
+    if log.is_some() {
+        storage::check_log_exists(&disk, &dirs)?;
+    }
     let (snapshots, logs) = (dirs.snapshots(), dirs.logs());
     let at = match point {
         Some(HistoryPoint::After(zxid)) => zxid,

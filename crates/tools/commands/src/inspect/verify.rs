@@ -67,9 +67,9 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Inspecti
     }
     let log_path = arguments.log_dir.as_deref();
     let active = directory::active_engine_dirs(path, log_path)?;
-    let journalled = active.filter(|(engine, _)| *engine != EngineKind::Zab).map(|(_, dirs)| dirs);
+    let journalled = active.as_ref().filter(|(engine, _)| *engine != EngineKind::Zab);
     let (dir, log_dir) = match &journalled {
-        Some(dirs) => (dirs.snapshots(), dirs.logs()),
+        Some((_, dirs)) => (dirs.snapshots(), dirs.logs()),
         None => (version_dir(path)?, version_dir(log_path.unwrap_or(path))?),
     };
     let mut verifier =
@@ -89,6 +89,10 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Inspecti
             verifier.verify_logs(&log_dir)?;
             if log_path.is_none() && list_logs(&verifier.disk, &log_dir)?.is_empty() {
                 writeln!(verifier.out, "note {}", directory::NO_LOG_TEXT)?;
+            } else if let Some((_, dirs)) = &active
+                && let Err(error) = storage::check_log_exists(&verifier.disk, dirs)
+            {
+                verifier.report_problem(&error.to_string())?;
             }
             true
         }

@@ -63,6 +63,12 @@ fn a_standalone_server_refuses_to_start_until_the_loss_is_accepted() -> Result<(
         } else {
             fs::remove_dir_all(logs.path())?;
         }
+        if keeps_directories {
+            let (data, logs) = (server.data_directory(), logs.path().display().to_string());
+            let verify = ["inspect", "verify", &data.display().to_string(), "--log-dir", &logs];
+            expect(&verify, 1, "the log is missing")?;
+            expect(&["backup", "--from-data", &config_file(&server), "-"], 1, "log is missing")?;
+        }
         accept_loss(&config_file(&server))?;
         // A restored server has no log until its first write.
         server.start_again()?;
@@ -86,6 +92,7 @@ fn a_log_may_move_with_its_setting() -> Result<()> {
     let mut new = Server::start(ServerKind::QUORATE, Config::from_lines(&[&line]))?;
     new.stop()?;
     copy_directory(&old.data_directory(), &new.data_directory())?;
+    expect(&["serve", &config_file(&new)], 3, "snapshot directory has log files")?;
     fs::rename(new.data_directory().join("version-2/log.1"), logs.path().join("version-2/log.1"))?;
     new.start_again()?;
     shell(&new, &["ls", "/"], "[a, zookeeper]").map(drop)
