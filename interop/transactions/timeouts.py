@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import socket
 import sys
 import time
 from collections.abc import Callable, Coroutine
@@ -124,6 +125,16 @@ async def messages_and_sagas(url: str) -> None:
     await asyncio.sleep(0.01)
 
 
+async def a_hung_server_is_left() -> None:
+    with socket.create_server(("127.0.0.1", 0)) as hung:
+        coordinator = aio.Coordinator(f"http://127.0.0.1:{hung.getsockname()[1]}", URL)
+        with expect("the block after a timeout uses the next server", [1, 0]):
+            for seconds in 0.2, 10:
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(seconds), coordinator.transaction() as block:
+                        (await block.enlist("bank", databases.bank())).execute(insert(1))
+
+
 def main() -> int:
     logging.disable()
     with (proxy := Proxy()).serving(URL) as url:
@@ -131,6 +142,7 @@ def main() -> int:
         asyncio.run(cancellations_are_kept(proxy, url))
     with service(int(sys.argv[4]), lambda *_: 200) as url:
         asyncio.run(messages_and_sagas(url))
+    asyncio.run(a_hung_server_is_left())
     print(f"timeouts: {tally}")
     return 1 if tally.failed else 0
 

@@ -146,7 +146,12 @@ class Client:
         """Tries `server` first, and then each server in turn. Returns the last server and its response."""
         others, pause = itertools.cycle(self._servers), 0.0
         while True:
-            answer = await request(server)
+            try:
+                answer = await request(server)
+            except asyncio.CancelledError:
+                # A caller whose timeout is shorter than ours would otherwise never get past a server that hangs.
+                self._prefer_server_after(server)
+                raise
             if not answer.is_transient or time.monotonic() >= until:
                 return server, answer
             server = answer.text("server") or next(others)
@@ -155,6 +160,11 @@ class Client:
             else:
                 time.sleep(pause)
             pause = min(pause * 2 + 0.01, 0.5)
+
+    def _prefer_server_after(self, server: str) -> None:
+        if server == self._preferred:
+            following = self._servers.index(server) + 1 if server in self._servers else 0
+            self._preferred = self._servers[following % len(self._servers)]
 
     async def ask_once(self, path: str, body: str | None, server: str, timeout: float) -> Answer:
         ask = (_substitute.current() or self._api).ask
