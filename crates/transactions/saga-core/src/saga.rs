@@ -48,7 +48,7 @@ pub struct SagaProgress {
     /// Whether it was resumed after a restore, so that any of its tries may have been sent.
     /// Release 1.1 drops this field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) has_lost_progress: bool,
+    pub has_lost_progress: bool,
     /// How it differs from a submitted saga.
     #[serde(default, skip_serializing_if = "SagaRules::is_default")]
     pub rules: SagaRules,

@@ -13,9 +13,19 @@ pub(super) struct PendingCall {
     id: String,
     action: StepAction,
     step: TccStep,
+    refusals: Refusals,
     dtm: Option<DtmTransaction>,
     /// The transaction whose outcome takes the place of a check-back.
     transaction: Option<(Coordinator, String)>,
+}
+
+/// Which responses count as a refusal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Refusals {
+    /// Every status that no retry would change.
+    Permanent,
+    /// Only the barrier's 409. A wrong URL or token says nothing about work that may be done.
+    OnlyConflict,
 }
 
 impl PendingCall {
@@ -25,7 +35,10 @@ impl PendingCall {
         coordinator: Option<&Coordinator>,
     ) -> PendingCall {
         let transaction = saga.hold().and_then(|hold| hold.transaction.clone());
+        // A check-back asks about earlier work, and so may any try of a resumed saga.
+        let may_be_done = call.action == StepAction::Check || saga.progress.has_lost_progress;
         PendingCall {
+            refusals: if may_be_done { Refusals::OnlyConflict } else { Refusals::Permanent },
             id: saga.progress.id.clone(),
             action: call.action,
             step: saga.step(&call.step).expect("a driver calls only its steps").clone(),
@@ -35,7 +48,7 @@ impl PendingCall {
     }
 
     pub(super) async fn perform(self, caller: &ServiceCaller) -> CallOutcome {
-        let PendingCall { id, action, step, dtm, transaction } = self;
+        let PendingCall { id, action, step, refusals, dtm, transaction } = self;
         let outcome = match (transaction, step.request(action), dtm) {
             (Some((coordinator, name)), ..) => Ok(transaction_outcome(&coordinator, &name).await),
             (None, None, _) => Ok(CallOutcome::Succeeded),
@@ -44,7 +57,7 @@ impl PendingCall {
             }
             (None, Some(request), None) => {
                 let result = caller.call_service(&id, &step, action, request, step.timeout());
-                result.await.map(|result| outcome_of(&result, action))
+                result.await.map(|result| outcome_of(&result, refusals))
             }
         };
         // An operator may still allow the URL on this server.
@@ -68,12 +81,11 @@ impl PendingCall {
     }
 }
 
-pub(crate) fn outcome_of(result: &CallResult, action: StepAction) -> CallOutcome {
+pub(crate) fn outcome_of(result: &CallResult, refusals: Refusals) -> CallOutcome {
     let Some(error) = result.error() else { return CallOutcome::Succeeded };
     let is_refusal = match result {
         CallResult::NoResponse(_) | CallResult::Response(408 | 429 | 500.., _) => false,
-        // A check-back with a wrong URL or token must not drop the message.
-        CallResult::Response(status, _) => action != StepAction::Check || *status == 409,
+        CallResult::Response(status, _) => refusals == Refusals::Permanent || *status == 409,
     };
     if is_refusal { CallOutcome::Refused(error) } else { CallOutcome::Failed(error) }
 }

@@ -6,7 +6,7 @@
 use crate::calls::caller::{CallResult, ServiceCaller};
 use crate::calls::policy::PolicyViolation;
 use crate::ensemble::ENSEMBLE_MAX;
-use crate::steps::call::outcome_of;
+use crate::steps::call::{Refusals, outcome_of};
 use crate::steps::stored::{LIST_MAX, encode};
 use crate::transactions::delivery::DeliveriesInProgress;
 use quorate_client::{Error, Transaction, ZnodeMode, if_there};
@@ -135,7 +135,7 @@ impl TccResource {
         };
         let time = until.saturating_duration_since(Instant::now());
         let result = caller.call_service(id, step, StepAction::Try, &step.attempt, time).await?;
-        turn.end(TurnResult::of(&outcome_of(&result, StepAction::Try), true));
+        turn.end(TurnResult::of(&outcome_of(&result, Refusals::Permanent), true));
         Ok(result)
     }
 

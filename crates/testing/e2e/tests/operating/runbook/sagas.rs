@@ -25,6 +25,8 @@ pub(super) struct Bank {
 struct ServiceState {
     /// The paths that respond with 503.
     broken: Vec<&'static str>,
+    /// Whether all paths respond with 401.
+    rejects_token: bool,
     /// The path and the body of each call that has worked.
     calls: Vec<String>,
 }
@@ -43,7 +45,7 @@ impl Bank {
         let ensemble = running_site(kind, &[1, 2, 3], &[])?;
         let listener = TcpListener::bind("127.0.0.1:0")?;
         let url = format!("http://{}", listener.local_addr()?);
-        let state = ServiceState { broken: broken.to_vec(), calls: Vec::new() };
+        let state = ServiceState { broken: broken.to_vec(), ..ServiceState::default() };
         let service = Arc::new(Mutex::new(state));
         let shared = Arc::clone(&service);
         thread::spawn(move || {
@@ -117,7 +119,9 @@ fn serve(mut stream: &TcpStream, service: &Mutex<ServiceState>) -> Result<()> {
     let path = head.split([' ', '?']).nth(1).context("no path")?.trim_start_matches('/');
     let mut service = service.lock().expect("no thread panics");
     let call = format!("{path} {}", String::from_utf8(body)?);
-    let status = if service.broken.contains(&path) {
+    let status = if service.rejects_token {
+        401
+    } else if service.broken.contains(&path) {
         503
     } else if service.calls.contains(&format!("un{call}")) {
         409
@@ -182,6 +186,28 @@ fn a_running_ensemble_gets_back_only_the_sagas_that_it_has_lost() -> Result<()> 
     bank.expect(&["resume", "--yes"], 0, "1 changed")?;
     bank.wait_for_list("saga-", 0)?;
     assert_eq!(bank.take_calls("order"), "debit debit credit notify");
+    Ok(())
+}
+
+#[test]
+fn a_rejected_token_does_not_compensate_a_resumed_saga_that_has_committed() -> Result<()> {
+    let mut bank = Bank::start(&["notify"])?;
+    let id = bank.transfer("order")?;
+    bank.wait_for_list("is stuck", 1)?;
+    let file = back_up(&bank.ensemble, "backup")?;
+    bank.repair();
+    bank.wait_for_list(&id, 0)?;
+
+    bank.server.process.kill()?;
+    kill_all(&mut bank.ensemble)?;
+    restore_all(&mut bank.ensemble, &file, &["--no-wait"])?;
+    bank.service.lock().unwrap().rejects_token = true;
+    bank.server.restart()?;
+    bank.expect(&["resume", &id, "--yes"], 0, "1 changed")?;
+    bank.wait_for_list("is stuck", 1)?;
+    bank.service.lock().unwrap().rejects_token = false;
+    bank.wait_for_list(&id, 0)?;
+    assert_eq!(bank.take_calls("order"), "debit credit notify debit credit notify");
     Ok(())
 }
 
