@@ -63,6 +63,7 @@ pub fn measure_join(
     plan: JoinBenchmarkOptions,
 ) -> Result<JoinMeasurements> {
     let mut ensemble = Ensemble::new(&vec![kind.clone(); 3], config)?;
+    ensemble.found_with_quorum();
     ensemble.start(0)?;
     ensemble.start(1)?;
     ensemble.wait_until_all_serve()?;

@@ -116,6 +116,7 @@ fn behind(master: ServerKind, leader: ServerKind) -> Result<()> {
     let config = faults::long_timeout_config(&OURS);
     let ensemble = Ensemble::with_roles(&members, config)?;
     let mut ensemble = ensemble.with_observer_master_port(&[MASTER, OBSERVERS[0], OBSERVERS[1]]);
+    ensemble.found_with_quorum();
     // Our observer turns to the leader after ten failed attempts, and a JVM can take longer than
     // that to start. So the observers start last.
     for group in [&[LEADER - 1, LEADER][..], &[MASTER], &OBSERVERS] {

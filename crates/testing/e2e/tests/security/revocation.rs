@@ -100,6 +100,7 @@ fn a_member_with_a_revoked_certificate_is_refused() {
     let mut ensemble = ensemble(&kinds, &responder).unwrap();
     let revoked = responder.sign(2, "/").unwrap();
     ensemble.add_config_line(2, &format!("ssl.quorum.keyStore.location={}", revoked.display()));
+    ensemble.found_with_quorum();
     (0..3).for_each(|n| ensemble.start(n).unwrap());
     (0..2).for_each(|n| ensemble.wait_until_serving(n).unwrap());
     let is_refusal = |line: &str| {

@@ -212,6 +212,7 @@ fn a_member_with_a_wrong_password_is_refused() -> Result<()> {
     let (right, wrong) = (jaas(JAAS)?, jaas(&JAAS.replace("\"shared\"", "\"guess\""))?);
     let mut ensemble =
         members([ServerKind::QUORATE, ServerKind::QUORATE, ServerKind::QUORATE], None, &DEMANDED)?;
+    ensemble.found_with_quorum();
     for (n, file) in [&right, &right, &wrong].into_iter().enumerate() {
         ensemble.add_config_line(n, &jaas_property(file.path()));
         ensemble.start(n)?;
