@@ -110,13 +110,14 @@ impl AgentCore {
     #[must_use]
     pub fn new(
         settings: StartupSettings,
-        saved: SavedAgentState,
+        mut saved: SavedAgentState,
         wall: WallTime,
         mut rng: Rng,
     ) -> AgentCore {
         let StartupSettings { swim, registry, address, tags, datacenter, id, expected_peers } =
             settings;
-        let SavedAgentState { state, has_catalog, checks, local: unreplicated_state } = saved;
+        let former_name = saved.move_to_name(&registry.name);
+        let SavedAgentState { state, has_catalog, checks, local: unreplicated_state, .. } = saved;
         let is_recent = state.as_ref().is_some_and(|it| it.age(wall) < registry.dead_max);
         let has_catalog = (has_catalog && is_recent) || expected_peers.is_empty();
         let (name, now) = (registry.name.clone(), Time::ZERO);
@@ -153,6 +154,9 @@ impl AgentCore {
             coordinates_due: now,
             origin: wall,
         };
+        if let Some(former_name) = former_name {
+            core.prune_former_name(now, &former_name);
+        }
         core.publish_coordinates(now, &mut Vec::new());
         core
     }

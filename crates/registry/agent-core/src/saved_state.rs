@@ -14,6 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The contents of an agent's files. Any of them may be missing.
 #[derive(Clone, Debug, Default)]
 pub struct SavedAgentState {
+    /// The name under which the agent has saved its own records.
+    pub name: Option<String>,
     /// The registry's records.
     pub state: Option<RegistrySnapshot>,
     /// Whether `state` includes the file with the whole catalog. The host writes that file only if
@@ -58,7 +60,29 @@ pub struct SavedStateVersions {
     pub local: u64,
 }
 
+impl SavedAgentState {
+    /// Moves the agent's registrations to its current name. Returns its former name, if it had
+    /// another. `state` keeps the records of that name, so that the agent can prune them.
+    pub(crate) fn move_to_name(&mut self, name: &str) -> Option<String> {
+        // `local` is written first, so after a crash it may have another name than `state`.
+        let configured = std::mem::take(&mut self.local.configured);
+        self.local.configured = configured.into_iter().map(|key| key.on_node(name)).collect();
+        let former = self.name.take().filter(|former| former != name)?;
+        self.state.as_mut()?.copy_to_new_name(&former, name);
+        Some(former)
+    }
+}
+
 impl AgentCore {
+    /// Removes this agent's former name from the catalog of all agents. If the data directory is a
+    /// copy, the original stays: a live agent is never pruned, and evades the decision by a new
+    /// generation.
+    pub(crate) fn prune_former_name(&mut self, now: Time, former: &str) {
+        self.with_registry(now, &mut Vec::new(), |registry, commands| {
+            registry.prune_agent(now, former, false, commands);
+        });
+    }
+
     /// The current versions.
     #[must_use]
     pub fn saved_state_versions(&self) -> SavedStateVersions {
@@ -72,6 +96,7 @@ impl AgentCore {
     #[must_use]
     pub fn own_state_to_save(&self, now: Time) -> SavedAgentState {
         SavedAgentState {
+            name: Some(self.agent_info.name.clone()),
             state: Some(
                 self.registry.snapshot(self.wall_time(now)).retain_owner(&self.agent_info.name),
             ),

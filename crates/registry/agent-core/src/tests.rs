@@ -1,5 +1,7 @@
 //! Tests of one agent across restarts and reloads. `protocol_sim::agents` tests whole clusters.
 
+mod restarts;
+
 use crate::{
     AgentCore, FileRegistration, Output, ReloadableConfig, SavedAgentState, SessionExpiryRequest,
     SessionExpiryTracker, StartupSettings,

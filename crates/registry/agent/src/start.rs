@@ -92,7 +92,7 @@ pub(crate) fn build_core(
         let failed = |error| StartError::Data(directory.display().to_string(), error);
         let opened = DataDir::open(directory).map_err(failed)?;
         generation = opened.next_generation(wall).map_err(failed)?;
-        saved = opened.load_saved(&options.name)?;
+        saved = opened.load_saved()?;
         dir = Some(opened);
     }
     let mut registry = registry::Config::new(&options.name, generation);

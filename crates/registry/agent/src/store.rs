@@ -38,17 +38,19 @@ impl DataDir {
         Ok(next)
     }
 
-    /// Loads the previous run's saved state. `name` is this agent's name. The catalog may be
-    /// unreadable, because other agents have it too. The agent's own files may not.
-    pub(crate) fn load_saved(&self, name: &str) -> Result<SavedAgentState, StartError> {
+    /// Loads the previous run's saved state. The catalog may be unreadable, because other agents
+    /// have it too. The agent's own files may not.
+    pub(crate) fn load_saved(&self) -> Result<SavedAgentState, StartError> {
         let mut all = self.read_optional_file(REGISTRY_FILE, RegistrySnapshot::decode);
         let own = self.read_own_file(OWN_RECORDS_FILE, RegistrySnapshot::decode)?;
-        if let (Some(all), Some(own)) = (&mut all, &own) {
+        let name = own.as_ref().and_then(RegistrySnapshot::sole_owner).map(str::to_owned);
+        if let (Some(all), Some(own), Some(name)) = (&mut all, &own, &name) {
             all.merge_newer_records(name, own);
         }
         let checks = self.read_own_file(CHECKS_FILE, |bytes| minicbor::decode(bytes))?;
         let local = self.read_own_file(LOCAL_STATE_FILE, |bytes| minicbor::decode(bytes))?;
         Ok(SavedAgentState {
+            name,
             has_catalog: all.is_some(),
             state: all.or(own),
             checks: checks.unwrap_or_default(),
@@ -219,9 +221,9 @@ mod tests {
         for name in [REGISTRY_FILE, OWN_RECORDS_FILE, CHECKS_FILE, LOCAL_STATE_FILE] {
             let directory = tempfile::tempdir().expect("there is room");
             let dir = DataDir::open(directory.path()).expect("it can be made");
-            assert!(dir.load_saved("a").expect("no file is there").state.is_none());
+            assert!(dir.load_saved().expect("no file is there").state.is_none());
             std::fs::write(directory.path().join(name), b"QREG nonsense").expect("there is room");
-            assert_eq!(dir.load_saved("a").is_ok(), name == REGISTRY_FILE, "{name}");
+            assert_eq!(dir.load_saved().is_ok(), name == REGISTRY_FILE, "{name}");
         }
     }
 }

@@ -29,6 +29,16 @@ impl RecordKey {
             RecordKey::Node(node) | RecordKey::Service(node, _) | RecordKey::Check(node, _) => node,
         }
     }
+
+    /// The same key on another host.
+    #[must_use]
+    pub fn on_node(self, node: &str) -> RecordKey {
+        match self {
+            RecordKey::Node(_) => RecordKey::Node(node.to_owned()),
+            RecordKey::Service(_, id) => RecordKey::Service(node.to_owned(), id),
+            RecordKey::Check(_, id) => RecordKey::Check(node.to_owned(), id),
+        }
+    }
 }
 
 impl fmt::Display for RecordKey {

@@ -6,7 +6,10 @@
 //! because peers have a better copy.
 
 use crate::catalogue::OwnerTable;
+use crate::local_registrations::{encode_bytes, unshared_value};
 use crate::message::{self, OwnerDelta, OwnerDigest};
+use crate::model::RecordKey;
+use crate::owner::OwnerRecords;
 use base::WallTime;
 use std::time::Duration;
 use thiserror::Error;
@@ -65,6 +68,32 @@ impl RegistrySnapshot {
     pub fn retain_owner(mut self, name: &str) -> RegistrySnapshot {
         self.catalogue.retain_only(name);
         self
+    }
+
+    /// The agent that [`RegistrySnapshot::retain_owner`] has kept. `None` if there are several.
+    #[must_use]
+    pub fn sole_owner(&self) -> Option<&str> {
+        let mut owners = self.catalogue.owners();
+        let (name, _) = owners.next()?;
+        if owners.next().is_some() { None } else { Some(name) }
+    }
+
+    /// Replaces the records of the agent `new` with a copy of those of `old`, in which the
+    /// instances and checks of the host `old` are on the host `new`. The copy includes the external
+    /// records and the notes, of which `old` may be the only holder.
+    pub fn copy_to_new_name(&mut self, old: &str, new: &str) {
+        let Some(source) = self.catalogue.get(old) else { return };
+        let replaced = self.catalogue.get(new).map_or(0, OwnerRecords::generation);
+        let mut copy = OwnerRecords::new(source.generation().max(replaced));
+        for (key, record) in source.records().filter(|(_, record)| record.value.is_some()) {
+            let is_unshared = unshared_value(source, key).is_some();
+            let key = match minicbor::decode::<RecordKey>(key) {
+                Ok(own) if is_unshared && own.node() == old => encode_bytes(&own.on_node(new)),
+                Ok(_) | Err(_) => key.clone(),
+            };
+            copy.write(key, record.value.clone(), record.version);
+        }
+        self.catalogue.edit_owner(new, copy.generation(), |owner| *owner = copy);
     }
 
     /// Replaces the records of the agent `name` with those in `other`, if `other` has newer ones.

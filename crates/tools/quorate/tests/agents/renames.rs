@@ -149,3 +149,33 @@ fn a_server_that_has_had_data_never_founds() {
     let (has_started, text) = first.run(&["agent", "-config-dir", "conf"]);
     assert!(!has_started && text.contains("its zoo.cfg is missing"), "{text}");
 }
+
+#[test]
+fn a_renamed_agent_keeps_its_services_and_a_copy_does_not_evict_the_original() {
+    let peer = Agent::started("peer", "");
+    let mut agent = Agent::started("a", &peer.join());
+    agent.put("agent/service/register", r#"{"Name":"web","Check":{"TTL":"10m"}}"#);
+    agent.put("agent/check/pass/service:web", "");
+    peer.shows("health/service/web?passing", r#""Node":"a""#, true);
+    agent.stop(Signal::KILL);
+    rename(&agent, "b");
+    agent.start();
+    agent.put("agent/check/pass/service:web", "");
+    for it in [&agent, &peer] {
+        it.shows("health/service/web?passing", r#""Node":"b""#, true);
+        it.shows("catalog/nodes", r#""Node":"a""#, false);
+    }
+
+    let mut copy = Agent::new("copy", &peer.join());
+    eventually("no file is replaced during the copy", || {
+        let paths = [agent.path("data"), copy.path("")];
+        let output = Command::new("cp").arg("-a").args(paths).output().unwrap();
+        (!output.status.success()).then(|| format!("{output:?}"))
+    });
+    copy.start();
+    for node in [r#""Node":"copy""#, r#""Node":"b""#] {
+        for it in [&agent, &peer, &copy] {
+            it.shows("health/service/web?passing", node, true);
+        }
+    }
+}
