@@ -31,12 +31,37 @@ impl AgentCore {
         let is_dead = |name: &&str| self.swim.member(name).is_some_and(|it| !it.state.is_living());
         let dead: Vec<String> =
             self.registry.unnamed_owners().filter(is_dead).map(str::to_owned).collect();
-        for name in dead {
-            let failure = registry::Input::Member { name, presence: MembershipState::Failed };
-            self.with_registry(now, out, |registry, commands| {
-                registry.handle(now, failure, commands);
-            });
+        if !dead.is_empty() {
+            self.report_failures(now, dead, out);
         }
+    }
+
+    /// Reports the hosts that were dead before the restart. They stay so until gossip finds them.
+    pub(crate) fn restore_dead_hosts(&mut self, now: Time) {
+        let mut dead: Vec<String> = self.local_checks.local.dead_hosts.iter().cloned().collect();
+        dead.retain(|name| name != self.registry.name() && self.registry.has_agent(name));
+        if !dead.is_empty() {
+            self.report_failures(now, dead, &mut Vec::new());
+        }
+    }
+
+    /// Has the list of dead hosts saved, if it has changed.
+    pub(crate) fn record_dead_hosts(&mut self, out: &mut Vec<Output>) {
+        let saved = &mut self.local_checks.local.dead_hosts;
+        if !self.registry.dead_owners().eq(saved.iter().map(String::as_str)) {
+            *saved = self.registry.dead_owners().map(str::to_owned).collect();
+            self.local_checks.versions.local += 1;
+            out.push(Output::Save);
+        }
+    }
+
+    fn report_failures(&mut self, now: Time, names: Vec<String>, out: &mut Vec<Output>) {
+        self.with_registry(now, out, |registry, commands| {
+            for name in names {
+                let failure = registry::Input::Member { name, presence: MembershipState::Failed };
+                registry.handle(now, failure, commands);
+            }
+        });
     }
 }
 

@@ -97,11 +97,19 @@ pub(crate) struct PendingOutputs<'a> {
     pub(crate) gossip: Vec<swim::Output>,
     pub(crate) commands: Vec<registry::Output>,
     pub(crate) out: &'a mut Vec<Output>,
+    /// Whether a host or its membership state has changed.
+    has_node_change: bool,
 }
 
 impl PendingOutputs<'_> {
     pub(crate) fn new(now: Time, out: &mut Vec<Output>) -> PendingOutputs<'_> {
-        PendingOutputs { now, gossip: Vec::new(), commands: Vec::new(), out }
+        PendingOutputs {
+            now,
+            gossip: Vec::new(),
+            commands: Vec::new(),
+            out,
+            has_node_change: false,
+        }
     }
 }
 
@@ -154,6 +162,7 @@ impl AgentCore {
             coordinates_due: now,
             origin: wall,
         };
+        core.restore_dead_hosts(now);
         if let Some(former_name) = former_name {
             core.prune_former_name(now, &former_name);
         }
@@ -256,6 +265,9 @@ impl AgentCore {
             self.update_alias_checks(&mut pending);
             self.advance_startup(&mut pending);
         }
+        if pending.has_node_change {
+            self.record_dead_hosts(pending.out);
+        }
     }
 
     /// Performs a command of the registry.
@@ -274,6 +286,7 @@ impl AgentCore {
             }
             registry::Output::Changed(topics) => {
                 self.local_checks.record_changed_topics(&topics);
+                pending.has_node_change |= topics.contains(&WatchTopic::Nodes);
                 return pending.out.push(Output::Changed(topics));
             }
             registry::Output::Ask { call, to, bytes } => match self.swim.member(&to) {

@@ -45,6 +45,9 @@ pub struct UnreplicatedState {
     pub(crate) callers: BTreeMap<String, TokenId>,
     #[cbor(n(4), default)]
     pub(crate) agent_tokens: AgentTokens,
+    /// The [dead hosts](registry::Registry::dead_owners), which gossip forgets at a restart.
+    #[cbor(n(5), default)]
+    pub(crate) dead_hosts: BTreeSet<String>,
 }
 
 /// Counts the changes to each part of [`SavedAgentState`].

@@ -177,6 +177,10 @@ pub(crate) enum AntiEntropyResponse<'b> {
         /// Whether the sender is itself waiting for its cluster's catalog. Version 1.0 omits this.
         #[cbor(n(4), default)]
         lacks_catalog: bool,
+        /// The owners that have failed or left, if there are any and the comparison is thorough.
+        /// Gossip forgets them when all agents restart. Version 1.2 omits this.
+        #[n(5)]
+        absent: Option<Vec<String>>,
     },
     /// As many of the requested deltas as fit in the response.
     #[n(1)]
@@ -223,10 +227,11 @@ pub(crate) fn decode_request(bytes: &[u8]) -> Option<AntiEntropyRequest<'_>> {
 pub(crate) fn decode_response(bytes: &[u8]) -> Option<AntiEntropyResponse<'_>> {
     let response: AntiEntropyResponse = minicbor::decode(bytes).ok()?;
     let is_good = match &response {
-        AntiEntropyResponse::Differ { buckets, owners, buried: owner, .. } => {
+        AntiEntropyResponse::Differ { buckets, owners, buried: owner, absent, .. } => {
             buckets.iter().all(|bucket| usize::from(*bucket) < crate::catalogue::BUCKET_COUNT)
                 && owners.iter().all(|digest| is_valid_name(digest.owner))
                 && owner.iter().all(|owner| is_valid_name(owner.owner))
+                && absent.iter().flatten().all(|name| is_valid_name(name))
         }
         AntiEntropyResponse::Deltas(deltas) => deltas.iter().all(is_valid_delta),
     };

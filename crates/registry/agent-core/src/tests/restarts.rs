@@ -2,6 +2,8 @@
 
 use super::{SHOP, TestAgent};
 use crate::SavedAgentState;
+use base::Machine;
+use registry::MembershipState;
 
 /// The agent's files, including the one with the whole catalog.
 fn all_files(agent: &TestAgent) -> SavedAgentState {
@@ -43,4 +45,48 @@ fn a_former_name_stays_pruned_if_only_the_own_records_were_saved() {
     catalog.merge_newer_records("b", own.state.as_ref().unwrap());
     let saved = SavedAgentState { state: Some(catalog), has_catalog: true, ..own };
     assert_eq!(passing_nodes(&mut TestAgent::start_as("b", 2, saved, &[]), "web"), ["b"]);
+}
+
+/// The agent `a`, whose catalog has an instance of `web` on each of these hosts.
+fn with_hosts(names: &[&str]) -> TestAgent {
+    let mut saved = all_files(&TestAgent::start(0, SavedAgentState::default(), &[]));
+    for name in names {
+        let host = TestAgent::start_as(name, 0, SavedAgentState::default(), &[r#"{"Name":"web"}"#]);
+        saved.state.as_mut().unwrap().merge_newer_records(name, &all_files(&host).state.unwrap());
+    }
+    TestAgent::start(1, saved, &[])
+}
+
+fn report(agent: &mut TestAgent, name: &str, presence: MembershipState) {
+    let (now, input) = (agent.now, registry::Input::Member { name: name.to_owned(), presence });
+    agent.core.with_registry(now, &mut agent.out, |registry, out| registry.handle(now, input, out));
+}
+
+#[test]
+fn dead_hosts_stay_withdrawn_after_a_restart_until_they_return() {
+    let mut agent = with_hosts(&["b", "c"]);
+    let before = agent.core.saved_state_versions();
+    report(&mut agent, "b", MembershipState::Failed);
+    report(&mut agent, "c", MembershipState::Failed);
+    assert_ne!(agent.core.saved_state_versions(), before);
+    for at in [100, 200] {
+        agent = TestAgent::start(at, all_files(&agent), &[]);
+        assert!(passing_nodes(&mut agent, "web").is_empty());
+        agent.pass(60);
+        assert!(passing_nodes(&mut agent, "web").is_empty());
+    }
+    report(&mut agent, "b", MembershipState::Alive);
+    assert_eq!(passing_nodes(&mut agent, "web"), ["b"]);
+    assert_eq!(passing_nodes(&mut TestAgent::start(300, all_files(&agent), &[]), "web"), ["b"]);
+}
+
+#[test]
+fn an_agent_that_is_cut_off_keeps_its_last_view_over_restarts() {
+    let mut agent = with_hosts(&["b", "c", "dead"]);
+    report(&mut agent, "dead", MembershipState::Failed);
+    for at in [100, 200] {
+        agent = TestAgent::start(at, all_files(&agent), &[]);
+        agent.pass(60);
+        assert_eq!(passing_nodes(&mut agent, "web"), ["b", "c"]);
+    }
 }

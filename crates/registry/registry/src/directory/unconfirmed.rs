@@ -17,6 +17,10 @@ impl ServiceDirectory {
         !self.unconfirmed_failures.is_empty()
     }
 
+    pub(crate) fn is_failure_unconfirmed(&self, name: &str) -> bool {
+        self.unconfirmed_failures.contains(name)
+    }
+
     pub(crate) fn confirm_failures(&mut self, now: Time) -> Vec<WatchTopic> {
         if !self.has_unconfirmed_failures() {
             return Vec::new();

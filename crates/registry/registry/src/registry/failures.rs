@@ -23,6 +23,11 @@ impl Registry {
         emit_changed(self.directory.confirm_failures(now), out);
     }
 
+    /// The agents in the catalog that have failed or left, except for the unconfirmed failures.
+    pub fn dead_owners(&self) -> impl Iterator<Item = &str> {
+        self.replica.absent_owners().filter(|name| !self.directory.is_failure_unconfirmed(name))
+    }
+
     /// The agents that own records, but that no membership input has named so far.
     pub fn unnamed_owners(&self) -> impl Iterator<Item = &str> {
         self.replica.unnamed_owners()

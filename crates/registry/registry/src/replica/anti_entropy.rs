@@ -230,11 +230,13 @@ impl Replica {
                 buried: owner,
                 is_whole,
                 lacks_catalog,
+                absent,
             }) => {
                 round.is_whole = is_whole;
                 round.has_catalog = !lacks_catalog;
                 self.apply_deltas(now, &[], &owner, changes);
                 self.plan_pull_and_push(now, &mut round, &buckets, &owners, &owner);
+                self.adopt_absent_owners(now, absent.unwrap_or_default());
             }
             Some(AntiEntropyResponse::Deltas(deltas)) => {
                 let before = self.catalogue.hash();
@@ -277,12 +279,17 @@ impl Replica {
         let buried = self.liveness.purged_generations().filter(|(name, _)| is_listed(name));
         let purged_owner =
             buried.map(|(owner, generation)| PurgedOwner { owner, generation }).collect();
+        let mut absent = Vec::new();
+        if is_thorough {
+            absent.extend(self.absent_owners().map(str::to_owned));
+        }
         message::encode(&AntiEntropyResponse::Differ {
             buckets,
             owners,
             buried: purged_owner,
             is_whole,
             lacks_catalog: self.lacks_catalog,
+            absent: if absent.is_empty() { None } else { Some(absent) },
         })
     }
 

@@ -92,6 +92,28 @@ impl Replica {
         self.liveness.absent.iter().filter(|(_, owner)| owner.is_unnamed).map(|(name, _)| &**name)
     }
 
+    /// The agents that own records, and that have failed or left.
+    pub(crate) fn absent_owners(&self) -> impl Iterator<Item = &str> {
+        let named = self.liveness.absent.iter().filter(|(_, owner)| !owner.is_unnamed);
+        named.map(|(name, _)| &**name).filter(|name| self.catalogue.get(name).is_some())
+    }
+
+    /// Handles a peer's [`absent_owners`](Replica::absent_owners). Those that the membership has
+    /// not named are missing at once, so their instances are not offered until the time limit.
+    pub(super) fn adopt_absent_owners(&mut self, now: Time, names: Vec<String>) {
+        let liveness = &mut self.liveness;
+        for name in names {
+            let is_known = name == self.config.name
+                || liveness.alive.contains(&*name)
+                || liveness.purge_records.contains_key(&*name)
+                || liveness.absent.get(&*name).is_some_and(|owner| !owner.is_unnamed);
+            if !is_known {
+                liveness.apply_membership(now, &name, &MembershipState::Failed);
+                liveness.missing.push(name.into());
+            }
+        }
+    }
+
     /// Agents that own records but did not appear in the membership in time. Each is returned once.
     pub(crate) fn missing_owners(&mut self) -> Vec<Arc<str>> {
         std::mem::take(&mut self.liveness.missing)

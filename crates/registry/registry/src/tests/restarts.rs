@@ -173,3 +173,19 @@ fn an_agent_that_restarts_while_it_is_cut_off_serves_its_saved_view() {
     network.run(HOUR);
     assert_eq!(network.offered(0, "web").len(), 2);
 }
+
+#[test]
+fn a_new_agent_learns_from_its_peer_which_hosts_are_dead() {
+    let mut network = web(3, 8, 2);
+    network.stop(2, MembershipState::Failed);
+    network.stop(1, MembershipState::Failed);
+    network.run(MINUTE);
+    network.start(2);
+    network.run(5 * SECOND);
+    assert_eq!(network.agent(2).service("web").instances.len(), 2);
+    assert_eq!(network.offered(2, "web").len(), 1);
+    network.start(1);
+    network.register(1, &[instance(&name(1), "web", "web")]);
+    network.run(5 * SECOND);
+    assert_eq!(network.offered(2, "web").len(), 2);
+}

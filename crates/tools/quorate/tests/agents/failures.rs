@@ -110,3 +110,18 @@ fn a_dead_host_is_offered_only_with_the_guard() {
     assert!(agent.get("health/service/db?passing").contains("X-Quorate-Guard: 1 of 1 instances"));
     assert_eq!(agent.resolve("db.service.consul"), "NoError A:0 TXT:0");
 }
+
+#[test]
+fn a_dead_host_stays_withdrawn_after_a_restart_and_on_an_agent_that_joins_then() {
+    let mut agent = Agent::started("a", "");
+    let mut lost = Agent::started("b", &(agent.join() + "service { name = \"db\" }"));
+    agent.shows("health/service/db?passing", r#""Node":"b""#, true);
+    lost.stop(Signal::KILL);
+    agent.shows("health/service/db?passing", r#""Node":"b""#, false);
+    agent.stop(Signal::TERM);
+    agent.start();
+    assert!(agent.get("health/service/db?passing").ends_with("[]"));
+    let new = Agent::started("new", &agent.join());
+    new.shows("health/service/db", r#""Node":"b""#, true);
+    assert!(new.get("health/service/db?passing").ends_with("[]"));
+}
