@@ -58,8 +58,11 @@ impl ForwardedPresence {
 /// a third. That is enough for one interval and two servers that do not respond.
 #[must_use]
 pub fn heartbeat_interval(grace: Duration) -> Duration {
-    grace / 6
+    grace / HEARTBEATS_PER_GRACE
 }
+
+/// How many times the [`heartbeat_interval`] fits into the grace period.
+pub const HEARTBEATS_PER_GRACE: u32 = 6;
 
 /// Chooses the server that an agent asks.
 #[derive(Clone, Copy, Debug)]

@@ -35,11 +35,12 @@ mod stored_acls;
 
 pub use access::{AclConsistencyReport, ENSEMBLE_TAG, MEMBER_ID_TAG, STORE_CLAIM_TAG, STORE_TAG};
 pub use configuration::{FileRegistration, ReloadableConfig};
-pub use forwarding::{ForwardedPresence, ServerRotation, heartbeat_interval};
+pub use forwarding::{ForwardedPresence, HEARTBEATS_PER_GRACE, ServerRotation, heartbeat_interval};
 pub use machine::{AgentCore, Output, StartupSettings, member_tags};
 pub use saved_state::{SavedAgentState, SavedStateVersions, UnreplicatedState};
 pub use sessions::{
-    REAPER_COUNT, SessionExpiryRequest, SessionExpiryTracker, failed_check_message,
+    ORPHANED_MESSAGE, REAPER_COUNT, SessionExpiryRequest, SessionExpiryTracker,
+    failed_check_message, is_orphaned,
 };
 pub use startup::ExpectedPeers;
 

@@ -221,6 +221,16 @@ pub fn failed_check_message(registry: &Registry, session: &SessionRecord) -> Opt
     all.filter(|check| *check != MEMBER_CHECK).find_map(complaint)
 }
 
+/// Whether an agent must end a session that has its name, because another agent with that name
+/// has created it. No reaper would, as the name is connected. `data_id` is the agent's own.
+#[must_use]
+pub fn is_orphaned(session: &SessionRecord, data_id: &str) -> bool {
+    let needs_agent = session.node_checks.iter().any(|check| check == MEMBER_CHECK);
+    needs_agent && !session.data_id.is_empty() && session.data_id != data_id
+}
+
+/// Why an [orphaned](is_orphaned) session ends, for the log.
+pub const ORPHANED_MESSAGE: &str = "its agent was replaced by one without its data directory";
 /// How many agents act as reapers. TTLs stay exact unless the hosts of all of them fail together.
 pub const REAPER_COUNT: u32 = 3;
 /// How many times the keeper reads a session's version within one expiry period. With this many

@@ -309,6 +309,18 @@ fn a_session_from_a_consul_server_ends_only_by_its_ttl() {
 }
 
 #[test]
+fn a_session_is_orphaned_if_it_needs_an_agent_with_another_data_directory() {
+    let is_orphaned = |data_id: &str, checks| {
+        let session = SessionRecord { data_id: data_id.into(), ..session("a", checks, 0) };
+        crate::is_orphaned(&session, "own")
+    };
+    assert!(is_orphaned("other", &["serfHealth"]));
+    assert!(!is_orphaned("other", &[]));
+    assert!(!is_orphaned("own", &["serfHealth"]));
+    assert!(!is_orphaned("", &["serfHealth"]), "it is imported, or from release 1.2");
+}
+
+#[test]
 fn overridden_tags_survive_a_restart_but_not_a_reload() {
     let file = [r#"{"Name":"db","Tags":["replica"],"EnableTagOverride":true}"#];
     let mut agent = TestAgent::start(0, SavedAgentState::default(), &file);

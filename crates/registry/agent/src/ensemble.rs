@@ -139,6 +139,7 @@ impl EnsembleClient {
         tokio::spawn(ensemble.clone().campaign_for_janitor());
         tokio::spawn(ensemble.clone().run_session_keeper());
         tokio::spawn(ensemble.clone().run_presence_and_reaper());
+        tokio::spawn(ensemble.clone().end_orphaned_sessions());
         if is_embedded {
             tokio::spawn(ensemble.clone().expire_forwarded_agents());
         }
@@ -174,7 +175,9 @@ impl EnsembleClient {
     /// their locks.
     pub(crate) async fn close(&self) {
         let has_twin = tokio::time::timeout(CONNECT_MAX + REQUEST_MAX, self.has_duplicate_name());
-        if !self.0.host.with_members(swim::Swim::is_name_taken) && has_twin.await == Ok(false) {
+        if !self.0.host.with_members(swim::Swim::is_name_taken)
+            && matches!(has_twin.await, Ok(Ok(false) | Err(_)))
+        {
             self.end_agent_sessions(&self.0.me).await;
         }
         if self.0.is_embedded {

@@ -18,7 +18,7 @@ use crate::peer_requests::PeerInbox;
 use crate::ports;
 use crate::rpc::{self, RpcKind};
 use crate::servers::ServerEndpoint;
-use crate::start::{StartError, build_core, own_address};
+use crate::start::{StartError, build_core, new_id, own_address};
 use crate::store::DataDir;
 use crate::waiters::{QueryWaiter, QueryWaiters};
 use agent_core::{AgentCore, Output, ReloadableConfig, SavedStateVersions};
@@ -69,6 +69,8 @@ struct GossipHostInner {
     check_runs: Mutex<BTreeMap<RunId, AbortHandle>>,
     trust: LazyLock<TlsClientConfigs>,
     store: Option<DataDir>,
+    /// The id of the data directory. Without a directory, each run has another.
+    data_id: String,
     /// The versions up to which this agent's own state has been saved.
     own_saved: tokio::sync::Mutex<SavedStateVersions>,
     /// Signals that this agent's own state has changed and needs to be saved.
@@ -110,6 +112,7 @@ impl GossipHost {
         };
         let address = SocketAddr::new(ip, port);
         let (mut member, dir) = build_core(options, address)?;
+        let data_id = dir.as_ref().map_or_else(|| Ok(new_id()), DataDir::id)?;
         member.set_api(options.announced_api(ip));
         let inner = Arc::new(GossipHostInner {
             core: Mutex::new(member),
@@ -130,6 +133,7 @@ impl GossipHost {
             check_runs: Mutex::default(),
             trust: LazyLock::new(TlsClientConfigs::with_system_roots),
             store: dir,
+            data_id,
             own_saved: tokio::sync::Mutex::default(),
             unsaved: Notify::new(),
             has_unsaved_acls: AtomicBool::new(false),

@@ -3,7 +3,7 @@
 //! The agent also works without these files. With them it can serve queries immediately after a
 //! restart, and other agents accept the restart even if its clock has moved backward.
 
-use crate::start::StartError;
+use crate::start::{StartError, new_id};
 use agent_core::{SavedAgentState, SavedStateVersions};
 use base::WallTime;
 use consul::acl::StoredAcls;
@@ -12,6 +12,7 @@ use std::fmt::Display;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use uuid::Uuid;
 
 /// The data directory of one agent.
 #[derive(Clone, Debug)]
@@ -36,6 +37,17 @@ impl DataDir {
         let next = generation_from_clock(now).max(last + 1);
         self.replace_file(GENERATION_FILE, format!("{next}\n").as_bytes())?;
         Ok(next)
+    }
+
+    /// The random id of this directory, which it gets at its first use.
+    pub(crate) fn id(&self) -> Result<String, StartError> {
+        if let Some(id) = self.read_own_file(DATA_ID_FILE, Uuid::try_parse_ascii)? {
+            return Ok(id.to_string());
+        }
+        let id = new_id();
+        self.replace_file(DATA_ID_FILE, id.as_bytes())
+            .map_err(|error| StartError::Data(self.0.display().to_string(), error))?;
+        Ok(id)
     }
 
     /// Loads the previous run's saved state. The catalog may be unreadable, because other agents
@@ -192,6 +204,7 @@ pub(crate) fn generation_from_clock(now: WallTime) -> u64 {
 }
 
 const GENERATION_FILE: &str = "generation";
+const DATA_ID_FILE: &str = "data-id";
 const LOCAL_STATE_FILE: &str = "local";
 const REGISTRY_FILE: &str = "registry";
 const OWN_RECORDS_FILE: &str = "own";

@@ -31,6 +31,8 @@ pub struct ApiRequest<'a> {
     pub is_from_config: bool,
     /// The agent that has forwarded the request to this server. New sessions belong to it.
     pub origin: Option<&'a str>,
+    /// The id of that agent's data directory. An agent of release 1.2 sends none.
+    pub origin_data_id: Option<&'a str>,
 }
 
 impl<'a> ApiRequest<'a> {
@@ -64,6 +66,7 @@ impl<'a> ApiRequest<'a> {
             until: None,
             is_from_config: false,
             origin: None,
+            origin_data_id: None,
         })
     }
 

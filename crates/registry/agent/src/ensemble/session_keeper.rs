@@ -4,10 +4,13 @@
 
 use super::operations::PIPELINE_MAX;
 use super::{EnsembleClient, EnsembleError, RETRY_DELAY};
-use agent_core::{REAPER_COUNT, SessionExpiryRequest, SessionExpiryTracker, failed_check_message};
+use agent_core::{
+    ORPHANED_MESSAGE, REAPER_COUNT, SessionExpiryRequest, SessionExpiryTracker,
+    failed_check_message, is_orphaned,
+};
 use consul::SessionSelector;
 use consul::kv::{SessionRecord, ZnodeLayout};
-use quorate_client::{Client, Error, Transaction, ZnodeMode};
+use quorate_client::{Client, Error, Transaction, ZnodeMode, if_there};
 use registry::{Registry, WatchTopic};
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -47,19 +50,46 @@ impl EnsembleClient {
 
     /// Whether an agent at another address is connected under this agent's name, such as the
     /// original of a cloned host. Gossip notices that only once both have joined.
-    pub(super) async fn has_duplicate_name(&self) -> bool {
-        let Ok(client) = self.connected_client().await else { return false };
+    pub(super) async fn has_duplicate_name(&self) -> Result<bool, EnsembleError> {
+        let client = self.connected_client().await?;
         let (parent, own) = (self.0.layout.presence_root(), self.own_gossip_address());
-        for name in client.children(&parent).await.unwrap_or_default() {
+        for name in if_there(client.children(&parent).await)?.unwrap_or_default() {
             if ZnodeLayout::agent_of_presence(&name).as_ref() == Some(&self.0.me)
-                && let Ok((address, _)) = client.get(&format!("{parent}/{name}")).await
+                && let Some((address, _)) = if_there(client.get(&format!("{parent}/{name}")).await)?
                 && !address.is_empty()
                 && address != own.as_bytes()
             {
-                return true;
+                return Ok(true);
             }
         }
-        false
+        Ok(false)
+    }
+
+    /// Ends the sessions that an earlier agent with this name has left behind.
+    pub(super) async fn end_orphaned_sessions(self) {
+        loop {
+            self.0.host.wait_to_succeed_namesake(self.0.session_grace).await;
+            match self.try_end_orphaned_sessions().await {
+                Ok(()) | Err(EnsembleError::Client(Error::Closed)) => return,
+                Err(_) => tokio::time::sleep(RETRY_DELAY).await,
+            }
+        }
+    }
+
+    async fn try_end_orphaned_sessions(&self) -> Result<(), EnsembleError> {
+        self.require_chosen_store().await?;
+        for (id, session) in self.sessions_of(&self.0.me).await? {
+            if !is_orphaned(&session, self.0.host.data_id()) {
+                continue;
+            }
+            // The session's agent may be connected, although gossip does not reach it.
+            while self.has_duplicate_name().await? {
+                tokio::time::sleep(RETRY_DELAY).await;
+            }
+            self.end_session_of(&self.0.me, &id).await?;
+            tracing::info!(session = id, "a session has ended: {ORPHANED_MESSAGE}");
+        }
+        Ok(())
     }
 
     /// Performs the keeper's requests, for as long as the agent runs.

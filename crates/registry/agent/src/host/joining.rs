@@ -3,6 +3,7 @@
 use super::GossipHost;
 use crate::options::GossipPool;
 use crate::ports::with_default_port;
+use base::Time;
 use registry::{Registry, WatchTopic};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -93,6 +94,16 @@ impl GossipHost {
     /// Whether this agent knows another one, or was told to join none.
     pub(crate) fn has_met_cluster(&self) -> bool {
         self.with_members(|swim| swim.members().nth(1).is_some()) || !self.has_seeds()
+    }
+
+    /// Waits until an earlier agent with this name counts as gone: this one has the name in its
+    /// cluster, and has run for `grace`. The earlier one may only be cut off, and its clients need
+    /// that time to give up their locks.
+    pub(crate) async fn wait_to_succeed_namesake(&self, grace: Duration) {
+        sleep(grace.saturating_sub(self.now().since(Time::ZERO))).await;
+        while self.has_partial_view() || self.with_members(swim::Swim::is_name_taken) {
+            sleep(NAME_POLL_INTERVAL).await;
+        }
     }
 
     /// An agent that is in the catalog, but that gossip has not found since this agent started.
@@ -187,6 +198,7 @@ async fn is_consul(address: SocketAddr) -> bool {
 const LOOK_UP_AGAIN: Duration = Duration::from_secs(5);
 /// An agent that has peers resolves names this many times less often.
 const ROUNDS_WITH_PEERS: u32 = 6;
+const NAME_POLL_INTERVAL: Duration = Duration::from_secs(1);
 const PROBE_MAX: Duration = Duration::from_secs(1);
 /// The longest interval between two attempts to find out why a seed is not a member.
 const DIAGNOSE_MAX: Duration = Duration::from_secs(300);

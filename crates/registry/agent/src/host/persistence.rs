@@ -66,6 +66,10 @@ impl GossipHost {
         self.0.store.as_ref()
     }
 
+    pub(crate) fn data_id(&self) -> &str {
+        &self.0.data_id
+    }
+
     /// Makes the agent accept the ensemble's tokens, starting with those that it has saved.
     pub(crate) fn load_acl_copy(&self, datacenter: &str) {
         let saved = self.0.store.as_ref().and_then(|dir| dir.load_acl_copy(datacenter));

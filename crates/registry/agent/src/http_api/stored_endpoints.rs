@@ -74,10 +74,15 @@ impl HttpApi {
             Ok(ensemble_request) => ensemble_request,
             Err(response) => return Some(response),
         };
-        if matches!(ensemble_request.task, EnsembleAction::CreateSession(_))
-            && let Err(response) = self.require_one_home_for_locks(ensemble).await
-        {
-            return Some(response);
+        if let EnsembleAction::CreateSession(session) = &mut ensemble_request.task {
+            if let Err(response) = self.require_one_home_for_locks(ensemble).await {
+                return Some(response);
+            }
+            let data_id = match request.origin {
+                Some(_) => request.origin_data_id.unwrap_or_default(),
+                None => self.0.host.data_id(),
+            };
+            data_id.clone_into(&mut session.data_id);
         }
         if let (Some(within), Some(wait)) = (within, &mut ensemble_request.wait) {
             wait.time = wait.time.min(within);

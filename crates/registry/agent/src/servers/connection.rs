@@ -128,13 +128,23 @@ impl std::fmt::Debug for ServerDialer {
 impl ServerDialer {
     pub(crate) fn new(options: &AgentOptions) -> ServerDialer {
         ServerDialer {
-            hello: Hello { name: options.name.clone(), datacenter: options.datacenter.clone() },
+            hello: Hello {
+                name: options.name.clone(),
+                datacenter: options.datacenter.clone(),
+                data_id: None,
+            },
             keys: options.keys.clone(),
             config: options.config.rpc.clone(),
             server_name: server_certificate_name(options),
             tls: Mutex::default(),
             idle: Mutex::default(),
         }
+    }
+
+    /// Tells the servers the id of this agent's data directory.
+    pub(super) fn with_data_id(mut self, id: &str) -> ServerDialer {
+        self.hello.data_id = Some(id.to_owned());
+        self
     }
 
     /// `None` if the agent connects without TLS.
@@ -244,6 +254,7 @@ pub(crate) struct ServerAcceptor {
 /// An agent that has connected.
 pub(super) struct Caller {
     pub(super) name: String,
+    pub(super) data_id: Option<String>,
     /// Whether it has the credentials that Raft requires of a server.
     pub(super) may_be_server: bool,
 }
@@ -306,7 +317,7 @@ impl ServerAcceptor {
             return Err(io::Error::other(why));
         }
         connection.send(&ServerResponse::json(&())).await?;
-        Ok((connection, Caller { name: hello.name, may_be_server }))
+        Ok((connection, Caller { name: hello.name, data_id: hello.data_id, may_be_server }))
     }
 
     fn has_server_certificate(&self, connection: &tls::rustls::CommonState) -> bool {

@@ -127,7 +127,11 @@ impl ServerEndpoint {
 
     async fn handle_http(&self, request: &ForwardedHttpRequest, caller: &Caller) -> ServerResponse {
         let request = match request.to_request() {
-            Ok(request) => ApiRequest { origin: Some(&caller.name), ..request },
+            Ok(request) => ApiRequest {
+                origin: Some(&caller.name),
+                origin_data_id: caller.data_id.as_deref(),
+                ..request
+            },
             Err(response) => return ServerResponse::http(response),
         };
         let ensemble = &self.0.ensemble;

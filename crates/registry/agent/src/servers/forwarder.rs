@@ -63,10 +63,11 @@ impl Forwarder {
     ) -> Forwarder {
         let has_seen_servers = host.data_dir().is_some_and(|dir| dir.has_seen_servers());
         let position = random_seeded_rng().below(u64::from(u16::MAX)) as usize;
+        let dialer = ServerDialer::new(options).with_data_id(host.data_id());
         let forwarder = Forwarder(Arc::new(ForwarderInner {
             host,
             cluster,
-            dialer: ServerDialer::new(options),
+            dialer,
             datacenter: options.datacenter.clone(),
             is_active: AtomicBool::new(false),
             rotation: Mutex::new(ServerRotation::new(position)),
@@ -109,6 +110,7 @@ impl Forwarder {
         self.0.is_active.store(true, Ordering::SeqCst);
         tokio::spawn(self.clone().follow_acls());
         tokio::spawn(self.clone().send_heartbeats());
+        tokio::spawn(self.clone().end_orphaned_sessions());
         tokio::spawn(self.clone().end_sessions_with_failed_checks());
     }
 

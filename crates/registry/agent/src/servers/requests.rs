@@ -19,6 +19,9 @@ pub(super) struct Hello {
     pub(super) name: String,
     #[n(1)]
     pub(super) datacenter: String,
+    /// The id of the agent's data directory, for the sessions that it creates. Release 1.2 omits it.
+    #[n(2)]
+    pub(super) data_id: Option<String>,
 }
 
 /// Results are JSON, unless a request says otherwise.

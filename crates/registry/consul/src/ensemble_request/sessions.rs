@@ -103,6 +103,7 @@ pub(super) fn parse_session(
         name,
         node: owner.to_owned(),
         agent: SessionRecord::agent_id(owner, datacenter),
+        data_id: String::new(),
         has_no_agent: false,
         delay_ms: u64::try_from(delay.as_millis()).unwrap_or(0),
         deletes: parse_delete_behavior(&fields.take_string("Behavior")?)?,

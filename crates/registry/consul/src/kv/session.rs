@@ -16,6 +16,10 @@ pub struct SessionRecord {
     /// agent ran the previous release. The session's znode is then ephemeral, and disappears with
     /// that agent's process.
     pub agent: String,
+    /// The id of that agent's data directory, which tells the agent from a later one with its name.
+    /// It is empty if the session was imported, or if release 1.2 had a part in creating it.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub data_id: String,
     /// Whether it was imported from a node that will never run an agent. The absence of `agent` then
     /// says nothing about the session's client.
     #[serde(skip_serializing_if = "std::ops::Not::not")]

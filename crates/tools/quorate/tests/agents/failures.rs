@@ -1,5 +1,6 @@
 //! Crashes, duplicate names, and agents that leave.
 
+use super::servers::{KEY, has_voters, new_server};
 use super::{Agent, eventually};
 use crate::command;
 use quorate_test::Server;
@@ -124,4 +125,44 @@ fn a_dead_host_stays_withdrawn_after_a_restart_and_on_an_agent_that_joins_then()
     let new = Agent::started("new", &agent.join());
     new.shows("health/service/db", r#""Node":"b""#, true);
     assert!(new.get("health/service/db?passing").ends_with("[]"));
+}
+
+/// Two agents with these settings hold locks and crash. Only one restarts with its data.
+fn only_the_replaced_agent_loses_its_lock(observer: &Agent, settings: &str) {
+    let mut agents = ["restarted", "replaced"].map(|name| {
+        let agent = Agent::started(name, settings);
+        agent.shows(&format!("kv/{name}"), "HTTP/1.1 404", true);
+        let session = agent.create_session("", "");
+        assert_eq!(agent.put(&format!("kv/{name}?acquire={session}"), ""), "true");
+        agent
+    });
+    let plain = agents[1].create_session("", r#"{"Checks":[]}"#);
+    agents[0].stop(Signal::KILL);
+    agents[0].start();
+    agents[1].stop(Signal::KILL);
+    std::fs::remove_dir_all(agents[1].path("data")).unwrap();
+    agents[1].start();
+    agents[1].shows("kv/replaced", "HTTP/1.1 200", true);
+    let new = agents[1].create_session("", "");
+    agents[1].logs("its agent was replaced");
+    observer.shows("kv/replaced", "Session", false);
+    assert!(observer.get("kv/restarted").contains("Session"));
+    let sessions = observer.get("session/list");
+    assert!(sessions.contains(&plain) && sessions.contains(&new), "{sessions}");
+}
+
+#[test]
+fn an_empty_agent_ends_the_sessions_of_its_namesake_in_an_external_ensemble() {
+    let server = Server::with(&[("maxSessionTimeout", "60000")]).unwrap();
+    let ensemble = format!("quorate {{ ensemble = \"{}\" }}\n", server.address());
+    let other = Agent::started("other", &ensemble);
+    only_the_replaced_agent_loses_its_lock(&other, &(ensemble + &other.join()));
+}
+
+#[test]
+fn an_empty_agent_ends_the_sessions_of_its_namesake_on_the_servers() {
+    let mut server = new_server("s", 1, KEY);
+    server.start();
+    has_voters(&server, &["s"]);
+    only_the_replaced_agent_loses_its_lock(&server, &format!("{KEY}{}", server.join()));
 }

@@ -3,7 +3,7 @@
 
 use super::{ForwardError, Forwarder, REQUEST_MAX, RETRY_DELAY};
 use crate::servers::requests::ServerRequest;
-use agent_core::failed_check_message;
+use agent_core::{HEARTBEATS_PER_GRACE, ORPHANED_MESSAGE, failed_check_message, is_orphaned};
 use consul::kv::SessionRecord;
 use consul::{ApiRequest, ApiResponse};
 use registry::view::MEMBER_CHECK;
@@ -99,6 +99,29 @@ impl Forwarder {
                 Err(_) => sleep(RETRY_DELAY.min(interval)).await,
             }
         }
+    }
+
+    /// Ends the sessions that an earlier agent with this name has left behind.
+    pub(super) async fn end_orphaned_sessions(self) {
+        while self.try_end_orphaned_sessions().await.is_err() {
+            sleep(RETRY_DELAY).await;
+        }
+    }
+
+    async fn try_end_orphaned_sessions(&self) -> Result<(), ForwardError> {
+        // The grace may be the servers' setting, which only the response to a heartbeat shows.
+        let heartbeat = ServerRequest::Heartbeat(self.0.session_grace);
+        let interval: Duration = self.call_json(&heartbeat, FIRST_HEARTBEAT_MAX).await?;
+        self.0.host.wait_to_succeed_namesake(interval * HEARTBEATS_PER_GRACE).await;
+        let listed: Vec<(String, SessionRecord)> =
+            self.call_json(&ServerRequest::ListSessions, REQUEST_MAX).await?;
+        for (id, session) in listed {
+            if is_orphaned(&session, self.0.host.data_id()) {
+                self.call_json::<()>(&ServerRequest::EndSession(id.clone()), REQUEST_MAX).await?;
+                tracing::info!(session = id, "a session has ended: {ORPHANED_MESSAGE}");
+            }
+        }
+        Ok(())
     }
 
     pub(super) async fn end_sessions_with_failed_checks(self) {
