@@ -264,7 +264,10 @@ fn refusal_text(own: &StoreUser, winner: &StoreUser) -> String {
     let text = match (own.role == StoreRole::External, winner.role == StoreRole::External) {
         (true, true) => format!(
             "this datacenter's keys are in the store of the agent {name}, but this agent has another \
-             ensemble or path: give both the same --ensemble"
+             ensemble or path: give both the same --ensemble. If they have the same, that ensemble \
+             has lost the store, for example by a start with an empty data directory: start it on \
+             its old data, or else restore a backup. To go on without the old keys, sessions and \
+             ACLs, keep the old data, stop the programs that hold locks, and restart every agent"
         ),
         (true, false) => "this datacenter's servers store its keys, but this agent has another \
                           ensemble: remove its --ensemble"

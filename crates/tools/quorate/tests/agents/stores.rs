@@ -41,6 +41,8 @@ fn agents_with_another_path_or_ensemble_refuse_until_all_have_moved() {
     let mut odd = [("path", &path), ("wrong-1", &wrong), ("wrong-2", &wrong)]
         .map(|(name, store)| Agent::started(name, &format!("{store}{}", first.join())));
     odd.iter().for_each(|agent| refuses(agent, "in the store of the agent first"));
+    // An agent cannot tell another ensemble from its own after that has lost its data.
+    refuses(&odd[1], "an empty data directory: start it on its old data");
     has_holder(&first, &session);
     let spelling = store(&format!("{0},{0}/consul", ensemble.address()));
     let mut same = Agent::started("same", &format!("{spelling}{}", first.join()));
