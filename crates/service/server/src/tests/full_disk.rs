@@ -122,7 +122,9 @@ pub(super) fn members(engine: &str) -> [Config; 3] {
     let [.., high, low] = std::process::id().to_be_bytes();
     let ip = || Ipv4Addr::new(127, high, low, GIVEN.fetch_add(1, Ordering::Relaxed));
     let servers = [ip(), ip(), ip()].map(|ip| format!("{ip}:12788:12789"));
-    [1, 2, 3].map(|id| member_config(Path::new("/data"), id, &servers, &[("engine", engine)]))
+    // Some tests start the first member late.
+    let settings = [("engine", engine), ("quorate.bootstrap", "quorum")];
+    [1, 2, 3].map(|id| member_config(Path::new("/data"), id, &servers, &settings))
 }
 
 #[test]
