@@ -33,7 +33,7 @@ fn over_test_engine(engine: TestEngine, seed: u64) -> Options {
 #[test]
 #[ignore = "long"]
 fn raft_ensembles_converge_and_cover_rare_cases() {
-    let coverage = campaign(0..60, 20, |seed| ensemble_options_for(EngineKind::Raft, seed));
+    let coverage = campaign(0..120, 20, |seed| ensemble_options_for(EngineKind::Raft, seed));
     let judged = &coverage.checked;
     for (count, least) in [
         (coverage.elections, 150),
