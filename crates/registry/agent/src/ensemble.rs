@@ -265,6 +265,12 @@ impl EnsembleClient {
         self.0.connection.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Whether the agent has left. `Error::Closed` does not show that, because a server also closes
+    /// its client when it replaces its member.
+    fn has_left(&self) -> bool {
+        matches!(*self.lock_connection(), ConnectionState::Closed)
+    }
+
     /// The current client, or a new one if the session has ended.
     fn client(&self) -> Result<Client, EnsembleError> {
         let mut state = self.lock_connection();

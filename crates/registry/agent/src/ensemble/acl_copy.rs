@@ -18,11 +18,9 @@ pub(super) type SeenHead = Option<(AclHead, Stat)>;
 impl EnsembleClient {
     /// Follows the ACLs in the ensemble for as long as the agent runs.
     pub(super) async fn follow_stored_acls(self) {
-        loop {
+        while !self.has_left() {
             let Err(error) = self.watch_stored_acls().await;
-            if matches!(error, EnsembleError::Client(quorate_client::Error::Closed)) {
-                return;
-            }
+            tracing::debug!(%error, "cannot follow the stored ACLs");
             sleep(RETRY_DELAY).await;
         }
     }

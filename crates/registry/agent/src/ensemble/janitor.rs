@@ -16,7 +16,7 @@ impl EnsembleClient {
     /// when the ensemble becomes unreachable or reachable again.
     pub(super) async fn campaign_for_janitor(self) {
         let (mut is_lost, mut has_warned) = (false, false);
-        loop {
+        while !self.has_left() {
             let done = match self.connected_client().await {
                 Ok(client) => {
                     if std::mem::take(&mut is_lost) {
@@ -27,7 +27,7 @@ impl EnsembleClient {
                     }
                     self.run_janitor(&client).await
                 }
-                Err(EnsembleError::Client(Error::Closed)) => return,
+                Err(EnsembleError::Client(Error::Closed)) => Ok(()),
                 Err(error @ EnsembleError::Client(Error::NoAuth)) => Err(error),
                 Err(error) => {
                     if !std::mem::replace(&mut is_lost, true) {

@@ -67,10 +67,10 @@ impl EnsembleClient {
 
     /// Ends the sessions that an earlier agent with this name has left behind.
     pub(super) async fn end_orphaned_sessions(self) {
-        loop {
+        while !self.has_left() {
             self.0.host.wait_to_succeed_namesake(self.0.session_grace).await;
             match self.try_end_orphaned_sessions().await {
-                Ok(()) | Err(EnsembleError::Client(Error::Closed)) => return,
+                Ok(()) => return,
                 Err(_) => tokio::time::sleep(RETRY_DELAY).await,
             }
         }
@@ -95,7 +95,7 @@ impl EnsembleClient {
     /// Performs the keeper's requests, for as long as the agent runs.
     pub(super) async fn run_session_keeper(self) {
         let host = &self.0.host;
-        loop {
+        while !self.has_left() {
             // Wait at most `RETRY_DELAY`, so that an outage of the ensemble is noticed within that
             // time.
             let deadline = self.lock_keeper().deadline();
@@ -117,7 +117,6 @@ impl EnsembleClient {
                 // Each pass scans all sessions, so pause briefly to let the next requests
                 // accumulate.
                 Ok(()) => tokio::time::sleep(RETRY_DELAY / 20).await,
-                Err(EnsembleError::Client(Error::Closed)) => return,
                 Err(_) => {
                     tokio::time::sleep(RETRY_DELAY).await;
                     self.lock_keeper().restart_all_ttls(host.now());
@@ -166,11 +165,8 @@ impl EnsembleClient {
     /// agent's sessions, and campaigns to become a reaper.
     pub(super) async fn run_presence_and_reaper(self) {
         let mut first_connected_at = None;
-        loop {
+        while !self.has_left() {
             let Err(error) = self.resume_and_reap_sessions(&mut first_connected_at).await;
-            if matches!(error, EnsembleError::Client(Error::Closed)) {
-                return;
-            }
             tracing::debug!(%error, "cannot look after sessions");
             self.lock_keeper().track_sessions_to_reap(
                 self.0.host.now(),

@@ -5,7 +5,7 @@
 //!
 //! Invariant: a verdict holds for one ZooKeeper session, because the next may be in another store.
 
-use super::{ConnectionState, EnsembleClient, EnsembleError, REQUEST_MAX, RETRY_DELAY};
+use super::{EnsembleClient, EnsembleError, REQUEST_MAX, RETRY_DELAY};
 use crate::cluster_view::{ClusterView, ClusterWatch, StoreRole};
 use crate::options::AgentOptions;
 use crate::store::read_store_id;
@@ -49,20 +49,26 @@ impl EnsembleClient {
     /// Fails unless this agent's ensemble has the keys of its datacenter.
     pub(crate) async fn require_chosen_store(&self) -> Result<(), EnsembleError> {
         let session = self.connected_client().await?.identity().session_id;
-        let is_current =
-            |it: &Option<StoreVerdict>| it.as_ref().is_some_and(|it| it.session == session);
-        let mut verdict = self.0.store_verdict.borrow().clone();
-        if !is_current(&verdict) {
+        let mut verdicts = self.0.store_verdict.subscribe();
+        if !is_for_session(verdicts.borrow().as_ref(), session) {
             self.0.needs_store_verdict.notify_one();
-            let mut verdicts = self.0.store_verdict.subscribe();
-            let Ok(Ok(current)) = timeout(VERDICT_MAX, verdicts.wait_for(is_current)).await else {
-                let why = "this agent has not compared its store with the other agents' yet";
-                return Err(EnsembleError::NoServer(why.to_owned()));
-            };
-            verdict.clone_from(&current);
         }
-        verdict.and_then(|it| it.refusal).map_or(Ok(()), |why| Err(EnsembleError::OtherStore(why)))
+        let current = verdicts.wait_for(|verdict| is_for_session(verdict.as_ref(), session));
+        let Ok(Ok(verdict)) = timeout(VERDICT_MAX, current).await else {
+            let why = "this agent has not compared its store with the other agents' yet";
+            return Err(EnsembleError::NoServer(why.to_owned()));
+        };
+        match &*verdict {
+            Some(StoreVerdict { refusal: Some(why), .. }) => {
+                Err(EnsembleError::OtherStore(why.clone()))
+            }
+            Some(_) | None => Ok(()),
+        }
     }
+}
+
+fn is_for_session(verdict: Option<&StoreVerdict>, session: i64) -> bool {
+    verdict.is_some_and(|verdict| verdict.session == session)
 }
 
 impl StoreComparison {
@@ -88,7 +94,7 @@ impl StoreComparison {
     /// Keeps the verdict current until the agent leaves.
     pub(super) async fn run(mut self) {
         let mut joined_at = Instant::now();
-        while !matches!(*self.ensemble.lock_connection(), ConnectionState::Closed) {
+        while !self.ensemble.has_left() {
             let pause = self.compare().await.unwrap_or_else(|error| {
                 tracing::debug!(%error, "cannot compare this agent's store with the others'");
                 RETRY_DELAY
@@ -149,7 +155,10 @@ impl StoreComparison {
         if self.session != session || self.claim.id != id {
             self.suspend();
         }
-        if self.claim.id.as_ref() != Some(id.as_ref().ok_or(Error::NoNode)?) {
+        if id.is_none() {
+            return Err(Error::NoNode.into());
+        }
+        if self.claim.id != id {
             self.claim = StoreClaim { id, ..StoreClaim::default() };
         }
         self.claim.is_present = is_present;
@@ -170,10 +179,13 @@ impl StoreComparison {
         let znodes = if_there(znodes.await)?.unwrap_or_default();
         let agents: BTreeSet<String> =
             znodes.iter().filter_map(|name| ZnodeLayout::agent_of_presence(name)).collect();
-        let names = users.iter().map(|user| user.name.clone());
-        Ok(names
-            .filter(|it| agents.contains(&SessionRecord::agent_id(it, &self.datacenter)))
-            .collect())
+        let mut present = BTreeSet::new();
+        for user in users {
+            if agents.contains(&SessionRecord::agent_id(&user.name, &self.datacenter)) {
+                present.insert(user.name.clone());
+            }
+        }
+        Ok(present)
     }
 
     fn own_user(&self) -> StoreUser {

@@ -264,6 +264,35 @@ fn servers_are_added_replaced_moved_and_removed() {
     is_healthy(&fourth);
 }
 
+#[test]
+fn a_server_that_has_joined_again_follows_revocations_and_ends_sessions() {
+    let mut servers = three_servers(&format!("{KEY}{DENY}{ROOT}"));
+    servers.iter_mut().for_each(Agent::start);
+    let [first, _, third] = &servers;
+    has_voters(first, &["s1", "s2", "s3"]);
+    is_healthy(first);
+    let token: Value = serde_json::from_str(&first.put("acl/token?token=root", "{}")).unwrap();
+    let with_token = format!("catalog/services?token={}", token["SecretID"].as_str().unwrap());
+    third.shows(&with_token, "200 OK", true);
+
+    // Unlike a restart, a pause keeps the tasks that use the member which is replaced.
+    third.signal(Signal::STOP);
+    first.shows("agent/members?token=root", r#""Status":4"#, true);
+    first.put("agent/force-leave/s3?token=root", "");
+    has_voters(first, &["s1", "s2"]);
+    third.signal(Signal::CONT);
+    third.logs("joins as a new one");
+    has_voters(third, &["s1", "s2", "s3"]);
+
+    let accessor = token["AccessorID"].as_str().unwrap();
+    let deleted = first.send(&format!("DELETE /v1/acl/token/{accessor}?token=root"), "", "");
+    assert_eq!(status(&deleted), "200");
+    third.shows(&with_token, "ACL not found", true);
+    let session = third.create_session("root", r#"{"TTL":"10s"}"#);
+    first.shows("session/list?token=root", &session, true);
+    first.shows("session/list?token=root", &session, false);
+}
+
 #[track_caller]
 fn is_degraded_by_one(server: &Agent) {
     eventually("all but one voter are in sync", || {
