@@ -126,6 +126,20 @@ impl AgentCore {
         defined
     }
 
+    /// Registers only the services of a configuration, so that checks can be added to them before
+    /// [`AgentCore::configure`] turns on the ACLs.
+    ///
+    /// # Errors
+    /// The first service that is rejected, with its origin and the reason.
+    pub fn register_configured_services(
+        &mut self,
+        now: Time,
+        config: &ReloadableConfig,
+        out: &mut Vec<Output>,
+    ) -> Result<(), String> {
+        self.register_definitions(now, config, &[], out, |it| it.is_service)
+    }
+
     /// As in Consul, tags that clients may override survive a restart, but not a reload.
     fn keep_overridden_tags(
         &mut self,

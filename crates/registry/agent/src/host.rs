@@ -140,7 +140,7 @@ impl GossipHost {
         });
         let host = GossipHost(inner);
         if options.pool == GossipPool::Lan {
-            host.take_over_from_consul(options)?;
+            host.take_over_from_consul(options, config)?;
             host.configure(config).await?;
         }
         tracing::info!(name = options.name, %address, "listening for gossip");

@@ -6,6 +6,7 @@ use crate::consul_maintenance::maintenance_checks;
 use crate::consul_registrations::{SavedRegistration, read_newer_files, read_registrations};
 use crate::consul_tokens::read_agent_tokens;
 use crate::start::StartError;
+use agent_core::ReloadableConfig;
 use consul::{ApiRequest, ResponseOrWait};
 use std::io;
 
@@ -14,7 +15,11 @@ impl GossipHost {
     /// which do not know the tokens of Consul's clients until the import.
     ///
     /// The agent must save nothing after an error, or its next start would skip Consul's files.
-    pub(super) fn take_over_from_consul(&self, options: &AgentOptions) -> Result<(), StartError> {
+    pub(super) fn take_over_from_consul(
+        &self,
+        options: &AgentOptions,
+        config: &ReloadableConfig,
+    ) -> Result<(), StartError> {
         let (Some(dir), Some(consuls)) = (&self.0.store, options.consul_data_dir()) else {
             return Ok(());
         };
@@ -30,6 +35,11 @@ impl GossipHost {
         // Maintenance modes come first, so that their instances are never offered.
         if let Err(error) = self.with_registry(|it, now, out| it.register(now, &maintenance, out)) {
             return Err(StartError::Takeover(consuls.join("checks"), io::Error::other(error)));
+        }
+        if !registrations.is_empty() {
+            // A program may have added a check to a service that a file defines.
+            self.with_core(|core, now, out| core.register_configured_services(now, config, out))
+                .map_err(StartError::Invalid)?;
         }
         for registration in &registrations {
             self.repeat_registration(registration);

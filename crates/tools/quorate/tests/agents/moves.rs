@@ -213,6 +213,24 @@ fn what_programs_have_registered_with_consul_is_taken_over_once() {
     assert!(!agent.get("agent/services?token=root").contains("web"));
 }
 
+#[test]
+fn a_check_that_a_program_has_added_to_a_configured_service_is_taken_over() {
+    let mut agent = Agent::new("a", r#"services = [{ name = "web", port = 80 }]"#);
+    std::fs::create_dir_all(agent.path("data/checks")).unwrap();
+    let check = r#"{"CheckID":"ready","Name":"r","ServiceID":"web"}"#;
+    let file = format!(r#"{{"Check":{check},"ChkType":{{"TTL":600000000000}}}}"#);
+    agent.write("data/checks/ready", &file);
+    for _ in 0..2 {
+        agent.start();
+        agent.shows("health/service/web", r#""CheckID":"ready""#, true);
+        assert!(!agent.get("health/service/web?passing").contains(r#""Port":80"#));
+        agent.stop(Signal::KILL);
+    }
+    agent.write("conf/more.hcl", "");
+    agent.start();
+    agent.shows("agent/services", r#""web""#, false);
+}
+
 /// A link to itself cannot be read even by root.
 #[test]
 fn an_agent_that_cannot_read_consuls_files_fails_and_takes_them_over_later() {
