@@ -2,11 +2,11 @@
 //!
 //! A transaction without a commit record counts as aborted. An older copy of such a subtree would
 //! therefore make coordinators roll back transactions that have committed, so restores skip it.
-//! They keep only its unfinished sagas, in a place where no server continues them. The layout is
-//! that of the crates `quorate-tx` and `tx-server`.
+//! They keep only its idempotency keys, and its unfinished sagas, in a place where no server
+//! continues them. The layout is that of the crates `quorate-tx` and `tx-server`.
 
 use crate::{NodeHandle, Tree};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A new domain for a root. Coordinators leave the branches of other domains to an operator.
 #[must_use]
@@ -70,6 +70,23 @@ impl Tree {
         sagas
     }
 
+    /// The idempotency keys of this root with their ancestors, as paths below the root. Without
+    /// them, a retry after a restore would do its work again.
+    #[must_use]
+    pub fn idempotency_keys(&self, root: &str) -> BTreeSet<String> {
+        let mut paths = BTreeSet::new();
+        for store in KEY_STORES {
+            let Some(node) = self.find(&format!("{root}{store}")) else { continue };
+            for bucket in self.children(node) {
+                let Some(bucket_node) = self.child(node, bucket) else { continue };
+                for key in self.children(bucket_node) {
+                    insert_with_ancestors(&mut paths, &format!("{store}/{bucket}/{key}"));
+                }
+            }
+        }
+        paths
+    }
+
     /// Whether the path is a root of transactions, or below one. Its znode need not exist.
     pub(crate) fn holds_transactions(&self, path: &str) -> bool {
         let mut names = path.split('/').skip(1);
@@ -83,8 +100,15 @@ impl Tree {
     }
 }
 
+fn insert_with_ancestors(paths: &mut BTreeSet<String>, mut path: &str) {
+    while !path.is_empty() && paths.insert(path.to_owned()) {
+        path = path.rsplit_once('/').map_or("", |(parent, _)| parent);
+    }
+}
+
 /// The root's data is the domain, which is part of the name of each branch.
 const DOMAIN_LENGTH: usize = 8;
 /// Characters that `quorate-tx` accepts in a domain.
 const DOMAIN_ALPHABET: &[u8] = b"abcdefghijkmnpqrstuvwxyz23456789";
 const SAGA_KINDS: [&str; 3] = ["sagas", "messages", "dtm"];
+const KEY_STORES: [&str; 4] = ["/keys", "/sagas/ended", "/messages/ended", "/dtm/ended"];

@@ -11,7 +11,7 @@ mod eviction;
 
 use crate::ensemble::ENSEMBLE_MAX;
 use crate::{ApiError, ServiceLimits};
-use quorate_client::{Bytes, Client, Error as Refusal, if_there};
+use quorate_client::{Bytes, Client, Error as Refusal, Transaction, ZnodeMode, if_there};
 use quorate_tx::{CoordinatorSession, Error, GlobalTransactionId, parse_id};
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
@@ -117,6 +117,14 @@ impl IdempotencyKeyStore {
 }
 
 impl IdempotencyKeyLookup {
+    /// Adds a write of the key to `request`, which fails if the key has changed since it was read.
+    pub(crate) fn add_write(&self, request: Transaction, data: String) -> Transaction {
+        match self.bound {
+            Some((_, version)) => request.set(&self.path, data, Some(version)),
+            None => request.create(&self.path, data, ZnodeMode::Persistent),
+        }
+    }
+
     pub(crate) fn transaction(&self) -> Option<GlobalTransactionId> {
         parse_id(self.id_and_reason()?.0)
     }

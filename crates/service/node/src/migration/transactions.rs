@@ -12,16 +12,22 @@ use wire::{Acl, CreateKind, CreateTxn, EncodedAclList, Txn, TxnHeader, TxnRecord
 impl RestoreOrigin {
     /// Drops the outcomes of distributed transactions, and gives each of their roots a new domain.
     /// Coordinators then leave the old branches to an operator, and do not roll them back for lack
-    /// of a commit record. Unfinished sagas are suspended. Returns each root with their number.
+    /// of a commit record. Idempotency keys stay, and unfinished sagas are suspended. Returns each
+    /// root with the number of those sagas.
     pub fn reset_transactions(&self, tree: &mut Tree) -> Vec<(String, usize)> {
         let mut editor = TreeEditor { tree, zxid: self.first_zxid(), time: self.time };
         let mut roots = Vec::new();
         for root in editor.tree.transaction_roots() {
-            let old = editor.data(&root).into_iter();
-            let seed = old.fold(self.identity, |seed, byte| seed.rotate_left(8) ^ u64::from(byte));
+            // Each root gets another domain, and each member gives it the same one.
+            let mut seed = self.identity;
+            for byte in editor.data(&root) {
+                seed = seed.rotate_left(8) ^ u64::from(byte);
+            }
             let sagas = editor.suspend_sagas(&root);
+            let keys = editor.tree.idempotency_keys(&root);
             for path in descendants(editor.tree, &root).into_iter().rev() {
-                if !sagas.sources.contains_key(&path[root.len()..]) {
+                let below_root = &path[root.len()..];
+                if !sagas.sources.contains_key(below_root) && !keys.contains(below_root) {
                     editor.delete(&path);
                 }
             }
@@ -76,12 +82,11 @@ impl TreeEditor<'_> {
 
         // A sweep deletes the directory of an epoch only after it has seen the end of its session.
         let log = self.tree.find(&format!("{root}/log")).expect("every root has it");
-        let unsettled = self.tree.children(log).filter_map(|name| name.parse::<i32>().ok());
-        let ranges = unsettled.map(|epoch| epoch..epoch.saturating_add(1));
         let mut text = self.data(&lost);
-        for range in ranges.chain(std::iter::once(next_epoch..first_safe)) {
-            text.extend(format!(" {}..{}", range.start, range.end).bytes());
+        for epoch in self.tree.children(log).filter_map(|name| name.parse::<i32>().ok()) {
+            text.extend(format!(" {epoch}..{}", epoch.saturating_add(1)).bytes());
         }
+        text.extend(format!(" {next_epoch}..{first_safe}").bytes());
         if self.tree.find(&lost).is_some() {
             self.set(&lost, &text);
         } else {

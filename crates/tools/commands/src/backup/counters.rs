@@ -8,8 +8,8 @@
 
 use crate::backup::apply::{RestoreAttemptOutcome, apply_plan};
 use crate::backup::progress::Progress;
-use anyhow::{Result, ensure};
-use quorate_client::Client;
+use anyhow::{Context, Result, ensure};
+use quorate_client::{Client, Stat};
 use tree::reconcile::{ReconcileOp, counter_raise_steps};
 
 /// A counter that lags behind the sequence numbers of its node's children.
@@ -18,6 +18,13 @@ pub(crate) struct LaggingSequenceCounter {
     pub(crate) parent: String,
     pub(crate) from: i32,
     pub(crate) to: i32,
+}
+
+/// The sequence number that the next sequential child of a node gets.
+pub(crate) fn sequence_counter(stat: &Stat) -> i32 {
+    // The cversion that clients see counts each child once when it is created, and again when it is
+    // deleted.
+    (stat.cversion.wrapping_add(stat.num_children).cast_unsigned() / 2).cast_signed()
 }
 
 /// The number at the end of a name, if it could be the suffix of a sequential node.
@@ -44,6 +51,18 @@ pub(crate) async fn advance_counters(
         }
     }
     RestoreAttemptOutcome::Done
+}
+
+/// Raises the counter of `parent` to `to`, unless it has reached that.
+pub(crate) async fn raise_counter(client: &Client, parent: &str, to: i32) -> Result<()> {
+    let stat = client.exists(parent).await?.context("another client has deleted it")?;
+    let from = sequence_counter(&stat);
+    if from < to {
+        let counter = LaggingSequenceCounter { parent: parent.to_owned(), from, to };
+        let outcome = advance_counter(client, &counter).await?;
+        ensure!(outcome == RestoreAttemptOutcome::Done, "its counter was raised only in part");
+    }
+    Ok(())
 }
 
 async fn advance_counter(

@@ -3,6 +3,7 @@
 //! Ephemeral nodes are omitted, since a client cannot read their sessions. Anything that a server
 //! needs but the client has not read is initialized as on a new server.
 
+use crate::backup::counters::sequence_counter;
 use crate::backup::live::NodesByPath;
 use crate::backup::snapshot::{TREE_CONFIG, TreeSnapshot};
 use anyhow::Result;
@@ -60,13 +61,6 @@ fn paths_with_ancestors(nodes: &NodesByPath) -> BTreeSet<&str> {
     let top = nodes.keys().find(|path| *path != "/").map(String::as_str).unwrap_or_default();
     paths.extend(top.match_indices('/').skip(1).map(|(at, _)| &top[..at]));
     paths
-}
-
-/// The sequence number that the next sequential child of a node gets.
-pub(crate) fn sequence_counter(stat: &Stat) -> i32 {
-    // The cversion that clients see counts each child once when it is created, and again when it is
-    // deleted.
-    (stat.cversion.wrapping_add(stat.num_children).cast_unsigned() / 2).cast_signed()
 }
 
 /// Converts a stat to the form that servers store.

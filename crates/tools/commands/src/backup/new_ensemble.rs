@@ -31,10 +31,9 @@ impl InitialState {
         let TreeSnapshot { tree, zxid, .. } = &self.snapshot;
         let mut text =
             format!("{zxid} {} {} {}", tree.digest(), tree.node_count(), self.keeps_transactions);
-        // Release 1.1 would drop these sagas, so it must not accept this release's token.
-        let has_sagas = |root: &String| tree.suspended_sagas(root).count > 0;
-        if !self.keeps_transactions && tree.transaction_roots().iter().any(has_sagas) {
-            text += " with suspended sagas";
+        // Release 1.2 would drop the keys, so it must not accept this release's token.
+        if !self.keeps_transactions && !tree.transaction_roots().is_empty() {
+            text += " with idempotency keys";
         }
         text
     }

@@ -4,10 +4,9 @@
 //! Ephemeral nodes belong to live sessions. Those in the backup cannot be restored, and those in
 //! the ensemble are preserved, together with their ancestors.
 
-use crate::backup::counters::{LaggingSequenceCounter, sequence_number};
-use crate::backup::from_nodes::sequence_counter;
+use crate::backup::counters::{LaggingSequenceCounter, sequence_counter, sequence_number};
 use crate::backup::live::{Ancestors, FetchedNode, NodesByPath};
-use crate::backup::sagas::suspension_steps;
+use crate::backup::lost_root::lost_root_steps;
 use crate::backup::snapshot::{TREE_CONFIG, TreeSnapshot};
 use crate::backup::subtree::is_in_subtree;
 use anyhow::{Result, bail, ensure};
@@ -156,12 +155,12 @@ impl RestorePlan {
         self.skipped_roots = roots;
         for root in snapshot.tree.transaction_roots() {
             let Some(destination) = way.destination_of(&root) else { continue };
-            let (steps, count) = suspension_steps(&snapshot.tree, &root, &destination, present);
+            let (steps, count) = lost_root_steps(&snapshot.tree, &root, &destination, present);
+            // After the ancestors, and before any ACL that could forbid these steps.
+            let is_create = |step: &ReconcileOp| matches!(step, ReconcileOp::Create { .. });
+            let at = self.steps.iter().rposition(is_create).map_or(0, |last| last + 1);
+            self.steps.splice(at..at, steps);
             if count > 0 {
-                // After the ancestors, and before any ACL that could forbid these steps.
-                let is_create = |step: &ReconcileOp| matches!(step, ReconcileOp::Create { .. });
-                let at = self.steps.iter().rposition(is_create).map_or(0, |last| last + 1);
-                self.steps.splice(at..at, steps);
                 self.suspended_sagas.insert(destination, count);
             }
         }

@@ -231,6 +231,27 @@ fn an_export_of_the_whole_tree_can_be_imported_into_another_server() {
 }
 
 #[test]
+fn an_imported_queue_keeps_its_order() {
+    let shell = ShellFixture::start();
+    shell.out(&["create", "/queue"]);
+    for _ in 0..3 {
+        shell.run(&["create", "-s", "/queue/item-"]);
+    }
+    shell.out(&["delete", "/queue/item-0000000000"]);
+    shell.out(&["delete", "/queue/item-0000000001"]);
+    shell.out(&["create", "/queue/since-1700000000"]);
+    let dir = tempfile::tempdir().unwrap();
+    let file = dir.path().join("export.json");
+    shell.out(&["export", "/queue", text(&file)]);
+    shell.out(&["import", text(&file), "/copy"]);
+    shell.out(&["create", "-s", "/copy/item-"]);
+    assert_eq!(
+        shell.out(&["ls", "/copy"]),
+        "[item-0000000002, item-0000000003, since-1700000000]\n"
+    );
+}
+
+#[test]
 fn an_import_overwrites_only_on_request() {
     let shelled = ShellFixture::start();
     shelled.plant();

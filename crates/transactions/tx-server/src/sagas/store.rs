@@ -234,8 +234,8 @@ impl SagaStore {
         let saga = list.saga();
         let data = keys.encode_value(&saga.progress.id, Duration::ZERO, saga.abort_reason());
         let request = Transaction::new().delete(&list.node, Some(list.stat.version));
-        let request =
-            request.create(&keys.read(&name.hash).await?.path, data, ZnodeMode::Persistent);
+        // The key exists if a restore has brought it back while this saga was running.
+        let request = keys.read(&name.hash).await?.add_write(request, data);
         let with_claim = request.clone().delete(&self.path(name, SagaPlace::Claims), None);
         Ok(write_if_unchanged(client, request, Some(with_claim)).await?)
     }

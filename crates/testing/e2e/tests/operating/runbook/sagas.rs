@@ -190,6 +190,36 @@ fn a_running_ensemble_gets_back_only_the_sagas_that_it_has_lost() -> Result<()> 
 }
 
 #[test]
+fn a_retry_after_a_restore_does_not_pay_twice() -> Result<()> {
+    let mut bank = Bank::start(&[])?;
+    let id = bank.transfer("order")?;
+    bank.wait_for_list(&id, 0)?;
+    let begin = json!({ "key": "block" });
+    let block = bank.post("/v1/transactions", &begin)?;
+    let block = block["id"].as_str().context("no id")?;
+    let outcome = bank.post(&format!("/v1/transactions/{block}/commit"), &json!({}))?;
+    assert_eq!(outcome["state"], "committed");
+    let (file, hosts) = (back_up(&bank.ensemble, "backup")?, running_hosts(&bank.ensemble));
+
+    for is_running in [true, false] {
+        bank.server.process.kill()?;
+        if is_running {
+            expect(&["shell", "--server", &hosts, "deleteall", "/quorate"], 0, "")?;
+            expect(&["restore", &file, "--server", &hosts, "--path", "/", "--yes"], 0, "")?;
+        } else {
+            kill_all(&mut bank.ensemble)?;
+            restore_all(&mut bank.ensemble, &file, &["--no-wait"])?;
+        }
+        bank.server.restart()?;
+        assert_eq!(bank.transfer("order")?, id);
+        let refusal = bank.post("/v1/transactions", &begin)?.to_string();
+        ensure!(refusal.contains(&format!("{block}, which may have committed")), "{refusal}");
+    }
+    assert_eq!(bank.take_calls("order"), "debit credit notify");
+    Ok(())
+}
+
+#[test]
 fn a_rejected_token_does_not_compensate_a_resumed_saga_that_has_committed() -> Result<()> {
     let mut bank = Bank::start(&["notify"])?;
     let id = bank.transfer("order")?;

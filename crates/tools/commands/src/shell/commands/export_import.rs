@@ -9,6 +9,7 @@
 //! value under a misspelled name would read as null data, and erase the node's value.
 
 use crate::backup::SERVERS_OWN;
+use crate::backup::counters::{raise_counter, sequence_counter, sequence_number};
 use crate::connect::chroot_of;
 use crate::shell::command::ParsedLine;
 use crate::shell::failure::{CommandFailure, PathContext};
@@ -21,7 +22,7 @@ use quorate_client::{
     Acl, AuthId, Client, Error, ErrorCode, Transaction, ZnodeMode, if_there, perms,
 };
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 
 /// The format version, which is stored in every file.
@@ -51,6 +52,10 @@ struct ExportedNode {
     acl: Vec<ExportedAclEntry>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     ephemeral: bool,
+    /// Whether the parent's counter has passed the number at the end of the name. If it has not,
+    /// the number is part of a name that a client chose.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    sequential: bool,
 }
 
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -70,7 +75,7 @@ impl ExportedNode {
             .into_iter()
             .map(|acl| ExportedAclEntry { perms: acl.perms, scheme: acl.id.scheme, id: acl.id.id })
             .collect();
-        ExportedNode { path: path.to_owned(), text, base64, acl, ephemeral }
+        ExportedNode { path: path.to_owned(), text, base64, acl, ephemeral, sequential: false }
     }
 
     /// The data; `None` if it is null.
@@ -148,6 +153,23 @@ impl ExportFile {
         }
         required
     }
+
+    /// For each parent of sequential nodes, the lowest number that its next child may get.
+    fn sequence_counters(&self) -> BTreeMap<&str, i32> {
+        let mut counters = BTreeMap::new();
+        for node in self.nodes.iter().filter(|node| node.sequential && !node.ephemeral) {
+            if let Some((parent, number)) = parent_and_number(&node.path) {
+                let counter = counters.entry(parent).or_insert(0);
+                *counter = number.saturating_add(1).max(*counter);
+            }
+        }
+        counters
+    }
+}
+
+fn parent_and_number(path: &str) -> Option<(&str, i32)> {
+    let (parent, name) = path.rsplit_once('/')?;
+    Some((parent, sequence_number(name)?))
 }
 
 pub(crate) async fn export(shell: &mut Shell, parsed: &ParsedLine) -> Result<(), CommandFailure> {
@@ -180,6 +202,7 @@ async fn read_subtree(
 ) -> Result<(Vec<ExportedNode>, usize), CommandFailure> {
     let paths = subtree::list_subtree(client, root).await?;
     let (mut nodes, mut left_out) = (Vec::new(), 0);
+    let mut counters = BTreeMap::new();
     for batch in paths.chunks(IN_FLIGHT_MAX) {
         let calls: Vec<_> =
             batch.iter().map(|path| (path, client.get(path), client.acl(path))).collect();
@@ -194,7 +217,14 @@ async fn read_subtree(
             let data = subtree::detect_null_data(client, path, data).await;
             let below = if root == "/" { path } else { path.strip_prefix(root).unwrap_or(path) };
             let below = if path == root { "" } else { below };
-            nodes.push(ExportedNode::new(below, data.as_deref(), acl, is_ephemeral));
+            let mut node = ExportedNode::new(below, data.as_deref(), acl, is_ephemeral);
+            if let Some((parent, number)) = parent_and_number(below) {
+                node.sequential = counters.get(parent).is_some_and(|counter| number < *counter);
+            }
+            if stat.num_children > 0 {
+                counters.insert(below, sequence_counter(&stat));
+            }
+            nodes.push(node);
         }
     }
     Ok((nodes, left_out))
@@ -250,6 +280,12 @@ pub(crate) async fn import(shell: &mut Shell, parsed: &ParsedLine) -> Result<(),
             Err(Error::NodeExists) if is_there => {}
             Err(error) => return Err(error).at_path(&path),
         }
+    }
+    for (parent, lowest) in export.sequence_counters() {
+        let path = join_path(&root, parent);
+        raise_counter(&client, &path, lowest).await.map_err(|error| {
+            format!("{path}: new sequential nodes would collide with the imported ones: {error:#}")
+        })?;
     }
     print_notice(&format!("Imported {made} nodes, changed {changed}"));
     if left_out > 0 {

@@ -1,4 +1,4 @@
-//! Plans how a running ensemble gets back the unfinished sagas of a root that it has lost.
+//! Plans how a running ensemble gets back the keys and the unfinished sagas of a root that it has lost.
 
 use crate::backup::live::NodesByPath;
 use quorate_client::{Acl, Bytes};
@@ -7,9 +7,9 @@ use tree::Tree;
 use tree::reconcile::ReconcileOp;
 use wire::ZnodeLifetime;
 
-/// The steps that add the sagas of `root` in the backup to `destination` as suspended, and the
-/// number of those sagas.
-pub(super) fn suspension_steps(
+/// The steps that add the idempotency keys of `root` in the backup to `destination`, and its sagas
+/// as suspended. Also returns the number of those sagas.
+pub(super) fn lost_root_steps(
     backup: &Tree,
     root: &str,
     destination: &str,
@@ -17,6 +17,11 @@ pub(super) fn suspension_steps(
 ) -> (Vec<ReconcileOp>, usize) {
     let domain = backup.find(root).and_then(|node| backup.data(node));
     let (mut steps, mut count) = (Vec::new(), 0);
+    let mut sources = backup.suspended_sagas(root).sources;
+    sources.extend(backup.idempotency_keys(root).into_iter().map(|path| (path.clone(), path)));
+    if sources.is_empty() {
+        return (steps, count);
+    }
     match present.get(destination) {
         // The root has outlived the backup, and knows what has become of these sagas.
         Some(node) if node.data.as_deref() == domain => return (steps, count),
@@ -26,9 +31,9 @@ pub(super) fn suspension_steps(
             steps.push(create(destination.to_owned(), Some(&domain), acl_of(backup, root)));
         }
     }
-    for (path, source) in backup.suspended_sagas(root).sources {
+    for (path, source) in sources {
         let is_present = |path: &str| present.contains_key(&format!("{destination}{path}"));
-        let is_saga = path.matches('/').count() == SAGA_DEPTH;
+        let is_saga = path.contains("/suspended/");
         // An operator may have resumed it after an earlier restore.
         if is_present(&path) || is_saga && is_present(&path.replacen("/suspended/", "/open/", 1)) {
             continue;
@@ -49,6 +54,3 @@ fn create(path: String, data: Option<&[u8]>, acl: Vec<Acl>) -> ReconcileOp {
     let data = data.map(Bytes::copy_from_slice);
     ReconcileOp::Create { path, data, acl, kind: ZnodeLifetime::Persistent }
 }
-
-/// As in `/sagas/suspended/NAME`.
-const SAGA_DEPTH: usize = 3;
