@@ -12,7 +12,7 @@ from collections.abc import Callable, Coroutine
 
 import anyio
 from quorate import aio, barrier
-from quorate.tx import Call, OutcomeUnknownError, Step, SubmissionUnknownError
+from quorate.tx import Call, OutcomeUnknownError, Step, SubmissionUnknownError, UnavailableError
 from transactions.faults import Interruption, Proxy
 from transactions.scenarios import URL, databases, expect, insert, tally
 from transactions.service import service
@@ -132,6 +132,12 @@ async def a_hung_server_is_left() -> None:
             for seconds in 0.2, 10:
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(seconds), coordinator.transaction() as block:
+                        (await block.enlist("bank", databases.bank())).execute(insert(1))
+        coordinator = aio.Coordinator(f"http://127.0.0.1:{hung.getsockname()[1]}", URL)
+        with expect("the block after a connect timeout uses the next server", [1, 0]):
+            for _ in range(2):
+                with contextlib.suppress(UnavailableError):
+                    async with coordinator.transaction(connect_timeout=1) as block:
                         (await block.enlist("bank", databases.bank())).execute(insert(1))
 
 

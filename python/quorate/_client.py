@@ -107,19 +107,22 @@ class Client:
         key = str(uuid.uuid4()) if key is None else key
         body = to_json({"steps": list(steps), "key": key, "timeout": timeout})
         try:
-            self._preferred, answer = await self.ask("sagas", body, self._preferred)
+            server, answer = await self.ask("sagas", body, self._preferred)
         except Exception as error:
             raise SubmissionUnknownError(key, f"interrupted by {error!r}") from error
         if answer.is_transient:
             raise SubmissionUnknownError(key, answer.text("error"))
+        self._preferred = server
         return _checked(answer).text("id")
 
     async def submit_message(self, steps: Iterable[Step], timeout: float | None, sender: dict[str, object]) -> str:
         body = to_json({"steps": list(steps), "key": str(uuid.uuid4()), "timeout": timeout, **sender})
-        self._preferred, answer = await self.ask("messages", body, self._preferred)
+        server, answer = await self.ask("messages", body, self._preferred)
         if answer.status == 404:
-            raise TransactionError(f"{self._preferred} has no messages: upgrade it")
-        return _checked(answer).text("id")
+            raise TransactionError(f"{server} has no messages: upgrade it")
+        name = _checked(answer).text("id")
+        self._preferred = server
+        return name
 
     async def report_message(self, message: str, has_committed: bool) -> None:
         """Only saves the servers the check-back, so it neither waits long nor fails."""
@@ -149,10 +152,12 @@ class Client:
             try:
                 answer = await request(server)
             except asyncio.CancelledError:
-                # A caller whose timeout is shorter than ours would otherwise never get past a server that hangs.
                 self._prefer_server_after(server)
                 raise
-            if not answer.is_transient or time.monotonic() >= until:
+            if not answer.is_transient:
+                return server, answer
+            if time.monotonic() >= until:
+                self._prefer_server_after(server)
                 return server, answer
             server = answer.text("server") or next(others)
             if self.is_async:
@@ -162,6 +167,7 @@ class Client:
             pause = min(pause * 2 + 0.01, 0.5)
 
     def _prefer_server_after(self, server: str) -> None:
+        """A caller whose timeout is shorter than one request's would otherwise never get past a server that hangs."""
         if server == self._preferred:
             following = self._servers.index(server) + 1 if server in self._servers else 0
             self._preferred = self._servers[following % len(self._servers)]
