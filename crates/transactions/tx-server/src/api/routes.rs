@@ -176,10 +176,14 @@ fn duration_from_seconds(
     })
 }
 
-fn check_key_length(key: Option<String>) -> Result<Option<String>, ApiError> {
+fn check_key(key: Option<String>) -> Result<Option<String>, ApiError> {
     match key {
         Some(key) if key.len() > KEY_MAX => {
             Err(ApiError::Bad(format!("a key must not exceed {KEY_MAX} bytes")))
+        }
+        // All requests that lack a header would share this key, and only the first would run.
+        Some(key) if key.trim().is_empty() => {
+            Err(ApiError::Bad("a key must not be empty: omit it, or send null".to_owned()))
         }
         key => Ok(key),
     }
@@ -205,7 +209,7 @@ async fn begin(
             let BeginRequest { timeout, key, retry } = parse_json_body(&body)?;
             let time =
                 duration_from_seconds(timeout, TRANSACTION_TIMEOUT.0, TRANSACTION_TIMEOUT.1)?;
-            let transaction = match check_key_length(key)? {
+            let transaction = match check_key(key)? {
                 Some(key) => service.begin_idempotent(&key, time, retry).await?,
                 None if retry => return Err(ApiError::Bad("retry needs a key".to_owned())),
                 None => service.begin(time).await?,
@@ -241,7 +245,7 @@ async fn submit_saga(State(state): State<ApiState>, body: Bytes) -> Response {
         .run_handler(async move |service: Arc<TransactionService>| {
             let SubmitSagaRequest { steps, timeout, key } = parse_json_body(&body)?;
             let (key, time) =
-                (check_key_length(key)?, duration_from_seconds(timeout, SAGA_TIME.0, SAGA_TIME.1)?);
+                (check_key(key)?, duration_from_seconds(timeout, SAGA_TIME.0, SAGA_TIME.1)?);
             let saga = service.sagas.submit(steps, key.as_deref(), time).await?;
             Ok((StatusCode::ACCEPTED, Json(saga)).into_response())
         })
@@ -266,7 +270,7 @@ async fn submit_message(State(state): State<ApiState>, body: Bytes) -> Response 
                     ));
                 }
             };
-            let key = check_key_length(key)?;
+            let key = check_key(key)?;
             // Unlike a saga, a message has no timeout by default.
             let time = if timeout.is_some() { Some(time) } else { None };
             let message = service.sagas.submit_message(steps, key.as_deref(), time, sender);

@@ -40,6 +40,7 @@ async fn invalid_requests_get_clear_errors() {
         (begin, json!({ "timeout": 3_601 }), 400, "not a duration between 0 and 3600"),
         (begin, json!({ "timout": 1 }), 400, "unknown field"),
         (begin, json!({ "key": "k".repeat(201) }), 400, "200 bytes"),
+        (begin, json!({ "key": "" }), 400, "must not be empty"),
         (begin, json!({ "retry": true }), 400, "needs a key"),
         ("/v1/transactions/999-1/commit", json!({}), 404, "999-1"),
         ("/v1/transactions/x/commit", json!({}), 400, "not a transaction name"),
