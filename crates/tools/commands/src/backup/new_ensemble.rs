@@ -51,7 +51,8 @@ impl InitialState {
         for (root, sagas) in roots {
             text += &format!(
                 "\n{}: the outcomes of transactions are not restored, because later ones are lost. \
-                 Resolve the prepared branches that `quorate tx list` shows.",
+                 Resolve the prepared branches that `quorate tx list` shows. Idempotency keys from \
+                 after the backup are lost, so a retry of such a request runs again.",
                 root.escape_debug()
             );
             if sagas > 0 {
