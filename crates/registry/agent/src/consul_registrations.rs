@@ -1,12 +1,14 @@
 //! Takes over the services and checks that programs have registered with Consul on this host.
 //!
-//! Consul keeps them across a restart, in the files `services/HASH` and `checks/HASH`. So programs
-//! such as Patroni register only once, and would be missing from discovery after the move.
+//! Consul keeps them across a restart, in the files `services/HASH`, `checks/HASH` and
+//! `checks/state/HASH`. So programs such as Patroni register only once, and would be missing from
+//! discovery after the move.
 
+use crate::clock::wall_time;
 use crate::start::StartError;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::Path;
@@ -18,7 +20,7 @@ type Fields = Map<String, Value>;
 pub(crate) struct SavedRegistration {
     /// The id of the service or check.
     pub(crate) id: String,
-    pub(crate) path: &'static str,
+    pub(crate) path: String,
     /// The token of the original request. It limits what an alias check may see.
     pub(crate) token: String,
     pub(crate) body: String,
@@ -40,6 +42,17 @@ pub(crate) struct CheckFile {
     pub(crate) check: SavedCheck,
     /// How the check runs. A maintenance mode has none.
     chk_type: Option<Fields>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct CheckStateFile {
+    #[serde(rename = "CheckID")]
+    id: String,
+    status: String,
+    output: String,
+    /// In seconds since 1970.
+    expires: i64,
 }
 
 #[derive(Clone, Default, Deserialize)]
@@ -74,7 +87,7 @@ pub(crate) fn read_registrations(
         let own_checks = own_checks.map(|it| check_fields(&it).into()).collect();
         registrations.push(SavedRegistration {
             id,
-            path: "/v1/agent/service/register",
+            path: "/v1/agent/service/register".to_owned(),
             token: file.token,
             body: service_body(file.service, own_checks),
         });
@@ -84,12 +97,33 @@ pub(crate) fn read_registrations(
         fields.insert("ServiceID".to_owned(), file.check.service.into());
         registrations.push(SavedRegistration {
             id: file.check.id,
-            path: "/v1/agent/check/register",
+            path: "/v1/agent/check/register".to_owned(),
             token: file.token,
             body: Value::Object(fields).to_string(),
         });
     }
+    registrations.extend(read_ttl_reports(data_dir, since)?);
     Ok(registrations)
+}
+
+/// Repeats the last report of each TTL check, unless that has expired.
+fn read_ttl_reports(
+    data_dir: &Path,
+    since: Option<SystemTime>,
+) -> Result<Vec<SavedRegistration>, StartError> {
+    let now = wall_time().0 / 1_000;
+    let mut reports = Vec::new();
+    for (file, _) in read_newer_files::<CheckStateFile>(&data_dir.join("checks/state"), since)? {
+        if file.expires > now {
+            reports.push(SavedRegistration {
+                path: format!("/v1/agent/check/update/{}", web::percent_encode(&file.id)),
+                id: file.id,
+                token: String::new(),
+                body: json!({ "Status": file.status, "Output": file.output }).to_string(),
+            });
+        }
+    }
+    Ok(reports)
 }
 
 fn service_body(mut saved: Fields, checks: Vec<Value>) -> String {
@@ -105,6 +139,8 @@ fn check_fields(file: &CheckFile) -> Fields {
     let mut fields = file.chk_type.clone().unwrap_or_default();
     // Consul saves the fields of all kinds of checks, also of those that agents lack.
     fields.retain(|_, value| !is_unset(value));
+    // That is the status at the registration. The check may have failed since.
+    fields.remove("Status");
     fields.insert("CheckID".to_owned(), file.check.id.as_str().into());
     fields.insert("Name".to_owned(), file.check.name.as_str().into());
     fields

@@ -231,6 +231,30 @@ fn a_check_that_a_program_has_added_to_a_configured_service_is_taken_over() {
     agent.shows("agent/services", r#""web""#, false);
 }
 
+#[test]
+fn a_ttl_check_is_taken_over_with_its_last_report() {
+    let mut agent = Agent::new("a", "");
+    std::fs::create_dir_all(agent.path("data/checks/state")).unwrap();
+    let cases = [
+        ("healed", "critical", "passing", i64::MAX),
+        ("failed", "passing", "critical", i64::MAX),
+        ("expired", "passing", "passing", 1),
+    ];
+    for (id, first, last, expires) in cases {
+        let kind = format!(r#"{{"TTL":600000000000,"Status":"{first}"}}"#);
+        let file = format!(r#"{{"Check":{{"CheckID":"{id}","Name":"c"}},"ChkType":{kind}}}"#);
+        agent.write(&format!("data/checks/{id}"), &file);
+        let state =
+            format!(r#"{{"CheckID":"{id}","Output":"","Status":"{last}","Expires":{expires}}}"#);
+        agent.write(&format!("data/checks/state/{id}"), &state);
+    }
+    agent.start();
+    let critical = agent.get("health/state/critical");
+    let is_critical =
+        ["healed", "failed", "expired"].map(|id| critical.contains(&format!("{id:?}")));
+    assert_eq!(is_critical, [false, true, true], "{critical}");
+}
+
 /// A link to itself cannot be read even by root.
 #[test]
 fn an_agent_that_cannot_read_consuls_files_fails_and_takes_them_over_later() {
