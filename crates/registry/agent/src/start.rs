@@ -6,6 +6,7 @@ use crate::store::{self, DataDir};
 use agent_core::{AgentCore, ExpectedPeers, SavedAgentState, StartupSettings};
 use base::Rng;
 use fnv::FnvHasher;
+use std::fs::File;
 use std::hash::Hasher;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -78,6 +79,19 @@ pub enum StartError {
         "ACLs cannot be enforced without gossip encryption, because any host that reaches the gossip port can read and change the catalog: set `encrypt`"
     )]
     OpenGossip,
+}
+
+impl AgentOptions {
+    /// Locks the data directory, if there is one, until the file is closed. Two agents would
+    /// overwrite each other's registrations.
+    ///
+    /// # Errors
+    /// If another process has the lock, or the directory cannot be written.
+    pub fn lock_data_dir(&self) -> Result<Option<File>, StartError> {
+        let Some(directory) = &self.data else { return Ok(None) };
+        let lock = DataDir::open(directory).and_then(|opened| opened.lock());
+        lock.map(Some).map_err(|error| StartError::Data(directory.display().to_string(), error))
+    }
 }
 
 /// Builds the state machine of a starting agent, and opens its data directory.

@@ -9,7 +9,7 @@ use base::WallTime;
 use consul::acl::StoredAcls;
 use registry::RegistrySnapshot;
 use std::fmt::Display;
-use std::fs;
+use std::fs::{self, File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
 use uuid::Uuid;
@@ -24,6 +24,19 @@ impl DataDir {
         let directory = own_directory(directory);
         fs::create_dir_all(&directory)?;
         Ok(DataDir(directory))
+    }
+
+    /// Locks the directory until the file is closed.
+    pub(crate) fn lock(&self) -> io::Result<File> {
+        let path = self.0.join(LOCK_FILE);
+        let file = File::options().create(true).truncate(false).write(true).open(path)?;
+        match file.try_lock() {
+            Ok(()) => Ok(file),
+            Err(TryLockError::WouldBlock) => Err(io::Error::other(
+                "another agent uses it: stop that one first, or choose another data directory",
+            )),
+            Err(TryLockError::Error(error)) => Err(error),
+        }
     }
 
     /// The generation number of this start, greater than that of all earlier starts.
@@ -204,6 +217,7 @@ pub(crate) fn generation_from_clock(now: WallTime) -> u64 {
 }
 
 const GENERATION_FILE: &str = "generation";
+const LOCK_FILE: &str = "agent.lock";
 const DATA_ID_FILE: &str = "data-id";
 const LOCAL_STATE_FILE: &str = "local";
 const REGISTRY_FILE: &str = "registry";

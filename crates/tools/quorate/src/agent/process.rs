@@ -111,6 +111,7 @@ impl AgentRunner<'_> {
         let mut signals = ShutdownSignals::install(true)
             .map_err(|error| format!("cannot handle signals: {error}"))?;
         signals.reports_hangup = true;
+        let _lock = options.lock_data_dir().map_err(|error| error.to_string())?;
         raise_file_limit();
         server::set_abort_hook(logging::flush);
         // The HTTP port has its own thread, so that API requests do not delay gossip.

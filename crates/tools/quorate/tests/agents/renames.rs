@@ -8,6 +8,18 @@ use rustix::process::Signal;
 use std::process::Command;
 use test_env::free_port;
 
+#[test]
+fn a_second_agent_on_a_data_directory_does_not_start() {
+    let mut old = Agent::started("old", "");
+    let mut new = Agent::new("new", "");
+    std::os::unix::fs::symlink(old.path("data"), new.path("data")).unwrap();
+    new.launch(&mut crate::command(&["agent", "-config-dir", "conf"]));
+    new.logs("another agent uses it");
+    assert_eq!(new.end(), Some(1));
+    old.stop(Signal::KILL);
+    new.start();
+}
+
 /// Later files win, and this one sorts last.
 fn rename(server: &Agent, name: &str) {
     server.write("conf/z-name.hcl", &format!("node_name = \"{name}\""));
