@@ -36,6 +36,10 @@ RUN groupadd --gid 1000 zookeeper \
       "Bitnami's chart cannot run Quorate. Use Quorate's chart with fromBitnami=true: see docs/operating/bitnami.md." \
  && chmod 755 /docker-entrypoint.sh /entrypoint.sh
 
+# An agent without a configuration file listens only on loopback, which other containers cannot reach.
+ENV CONSUL_CONFIG_DIR=/usr/share/quorate/agent
+RUN mkdir -p $CONSUL_CONFIG_DIR && echo '{}' >$CONSUL_CONFIG_DIR/image.json
+
 VOLUME ["/data", "/datalog", "/logs"]
 EXPOSE 2181 2888 3888 8080
 ENTRYPOINT ["/docker-entrypoint.sh"]

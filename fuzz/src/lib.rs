@@ -21,6 +21,7 @@ mod harness;
 mod http;
 mod journal;
 mod lab;
+mod lines;
 mod logins;
 mod paxos;
 mod peers;
@@ -109,6 +110,7 @@ pub const TARGETS: &[Target] = &[
     target("access_list", access::list),
     target("login_tokens", logins::tokens),
     target_with_memory("principal_rules", kerberos::fuzz_rules, 4 << 20, 4096),
+    target("line_file", lines::file),
     target("jaas_file", logins::jaas),
     target("queue_items", queues::items),
     target("sealed_datagrams", datagrams::encrypted_datagrams),

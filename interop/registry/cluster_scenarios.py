@@ -42,7 +42,7 @@ def revealed(host: Host, query: str = "", name: str = "db.service.consul") -> li
 
 def weak_clients(site: Site) -> None:
     check = site.fleet
-    site.store_keys()
+    site.store_acls()
     server = protected_server(site, "server", {}, primary_datacenter="dc1")
     bare = check.host("bare", server, encrypt=GOSSIP_KEY)
     lax = check.host("lax", server, encrypt=GOSSIP_KEY, acl={"enabled": True})
@@ -61,7 +61,7 @@ def weak_clients(site: Site) -> None:
 def gateways_token(site: Site) -> None:
     """Only the second datacenter has `retry_join_wan`."""
     check = site.fleet
-    site.store_keys()
+    site.store_acls()
     both: dict[str, object] = {"primary_datacenter": "west", "ports": {}}
     west = protected_server(site, "west", {"default": SECRET}, datacenter="west", **both)
     join = {"retry_join_wan": [west.address], "retry_interval_wan": "1s"}

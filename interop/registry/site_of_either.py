@@ -49,7 +49,7 @@ class Site:
             self.quorate["ensemble"] = f"127.0.0.1:{ensemble(self.fleet.work, self.fleet.stack, str(self.program))}"
 
     def store_acls(self) -> None:
-        """Gives Quorate's agents an ensemble, and the login that they need to store ACLs there."""
+        """Gives Quorate's agents an ensemble, and the login that they need with ACLs."""
         self.store_keys()
         (self.fleet.work / "auth").write_text("digest agent:secret\n")
         self.quorate["ensemble_auth_file"] = str(self.fleet.work / "auth")

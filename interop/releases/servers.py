@@ -53,7 +53,8 @@ def started(quorate: pathlib.Path, token: str | None) -> Iterator[Addresses]:
         command += [f"--databases={work}/databases", f"--allow=http://127.0.0.1:{service}"]
         if token is not None:
             (work / "token").write_text(token)
-            command.append(f"--token-file={work}/token")
+            (work / "auth").write_text("digest tx:secret")
+            command += [f"--token-file={work}/token", f"--auth-file={work}/auth"]
         start_listener(stack, work / "tx.log", command, api)
 
         bank = f"host={work} port={postgres} user=postgres dbname=postgres"

@@ -173,9 +173,8 @@ def tx_server(databases: Mapping[str, str] | None = None, *, allow: Iterable[str
 
     `databases` has the URLs by name, and defaults to Django's. `allow` has the URL prefixes of services.
 
-    Pass `databases` if they require TLS, or if mysqlclient uses an option file. With pytest, define the fixture
-    `quorate_databases` instead. A block cannot run inside a test's transaction, so Django needs a
-    `TransactionTestCase`.
+    Pass `databases` if mysqlclient uses an option file. With pytest, define the fixture `quorate_databases` instead.
+    A block cannot run inside a test's transaction, so Django needs a `TransactionTestCase`.
     """
     with server() as stage:
         command = [_binary(), "tx", "serve", "--server", stage.address, *(f"--allow={url}" for url in allow)]

@@ -35,7 +35,7 @@ corpora! {
     journal_segment journal_records
     client_properties properties_file number_files zoo_cfg jvm_flags start_script four_letter_word access_list quota_text
     key_store pem_file certificate_chain ocsp_answer revocation_list quorum_packets quorum_opening quorum_notifications ordered_request ensemble_state membership_text login_tokens jaas_file
-    principal_rules
+    principal_rules line_file
     queue_items dtm_requests transaction_names transaction_records paxos_synod paxos_member ring_member
     ring_replica member_introduction
     bridged_node consul_filter consul_request dns_query gossip_member registry_agent registry_state

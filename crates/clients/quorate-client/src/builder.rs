@@ -290,6 +290,7 @@ impl Builder {
         let session_timeout = self.config.as_ref().map(|config| config.session_timeout);
         let timeout = self.connect_timeout.or(session_timeout.ok()).unwrap_or_default();
         let linearizable_reads = self.linearizable_reads;
+        let auths = self.auths.clone();
         let client = self.start()?;
         let mut status = client.subscribe();
         let settled = status.wait_for(|s| s.is_connected() || s.state.is_final());
@@ -303,6 +304,11 @@ impl Builder {
         }
         if linearizable_reads {
             let request = client.add_auth(READS_SCHEME, LINEARIZABLE_READS);
+            tokio::time::timeout(timeout, request).await.map_err(|_| Error::Unreachable)??;
+        }
+        // A rejection closes the connection, which would leave the caller's first write in doubt.
+        for (scheme, credentials) in auths {
+            let request = client.add_auth(&scheme, credentials);
             tokio::time::timeout(timeout, request).await.map_err(|_| Error::Unreachable)??;
         }
         Ok(client)

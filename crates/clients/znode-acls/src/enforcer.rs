@@ -159,17 +159,26 @@ impl AclEnforcer<'_> {
         if !self.subtree.acl.is_empty() {
             return Ok(true);
         }
-        let others = self.update_awaited_processes().await?;
+        let is_urgent = is_open && self.subtree.is_required;
+        let mut others = self.update_awaited_processes().await?;
+        if is_urgent {
+            let connected = self.members.values().filter(|it| it.login != LoginStatus::Admitted);
+            others = connected.map(|process| process.name.clone()).collect();
+        }
         if !others.is_empty() {
             if !std::mem::replace(&mut self.has_warned, true) {
+                let gone = if is_urgent { "have stopped" } else { "have been gone for a day" };
                 tracing::warn!(
                     root = self.subtree.root,
                     others = ?others.iter().take(5).collect::<Vec<_>>(),
                     "the znodes keep their ACLs until these processes run this release with this \
-                     login, or have been gone for a day; to protect them now, configure an ACL"
+                     login, or {gone}; to protect them now, configure an ACL"
                 );
             }
             return Ok(false);
+        }
+        if is_urgent {
+            return Ok(true);
         }
         // After an upgrade with a full stop, nothing is known about the processes that start later.
         let root = self.client.exists(&self.subtree.root).await?;

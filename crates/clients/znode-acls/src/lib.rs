@@ -12,8 +12,9 @@
 //!
 //! Invariant: unless the operator names an ACL, a subtree gets an ACL only if every connected
 //! process has shown that this ACL admits it, and so has every process that failed to within the
-//! last day. A process of an earlier release shows nothing, so a rolling upgrade ends before the
-//! protection begins.
+//! last day. An open subtree whose protection is required waits only for connected processes. A
+//! process of an earlier release shows nothing, so a rolling upgrade ends before the protection
+//! begins.
 
 mod awaited_processes;
 mod enforcer;
@@ -24,7 +25,9 @@ mod tests;
 
 pub use setting::parse_entry;
 
-use quorate_client::{Acl, AuthId, Client, Error, ErrorCode, ZnodeMode, if_there, perms};
+use quorate_client::{
+    Acl, AuthId, Client, Error, ErrorCode, Properties, ZnodeMode, if_there, perms,
+};
 use setting::AclSetting;
 use std::convert::Infallible;
 use std::time::Duration;
@@ -44,6 +47,9 @@ pub struct ProtectedSubtree {
     /// Whether this process may begin the protection. A tool must not, because it may have another
     /// login than the servers.
     pub may_protect: bool,
+    /// Whether open znodes would bypass this process's access control. They then do not stay open
+    /// for the sake of processes that are down.
+    pub is_required: bool,
     /// The ACL that the operator wants. Empty for the one that admits this process's logins.
     pub acl: Vec<Acl>,
 }
@@ -172,9 +178,31 @@ impl ProtectedSubtree {
     }
 }
 
+/// Whether a process with these client properties, and with identities of these schemes, can give
+/// its znodes `acl`. An empty ACL stands for its logins.
+#[must_use]
+pub fn can_protect<'a>(
+    acl: &[Acl],
+    properties: Option<&Properties>,
+    mut schemes: impl Iterator<Item = &'a str>,
+) -> bool {
+    let has_login = properties.is_some_and(Properties::has_login)
+        || schemes.any(|scheme| !SCHEMES_WITHOUT_LOGIN.contains(&scheme));
+    let tls = properties.and_then(|properties| properties.tls.as_ref());
+    let has_certificate = tls.is_some_and(|tls| tls.key_store.is_some());
+    let may_admit = |entry: &Acl| match entry.id.scheme.as_str() {
+        "ip" | "world" => true,
+        "auth" | "x509" => has_certificate,
+        _ => false,
+    };
+    has_login || acl.iter().any(|entry| entry.perms == perms::ALL && may_admit(entry))
+}
+
 /// Whether the ACL gives every client at least one of these permissions.
 fn gives_world_any_of(acl: &[Acl], perms: i32) -> bool {
     acl.iter().any(|entry| entry.id.scheme == "world" && entry.perms & perms != 0)
 }
 
+/// The schemes of identities that an ACL does not get from a process's logins.
+const SCHEMES_WITHOUT_LOGIN: [&str; 4] = ["ensemble", "ip", "reads", "x509"];
 const RETRY_DELAY: Duration = Duration::from_secs(1);

@@ -15,6 +15,7 @@ fn subtree(acl: &[&str]) -> ProtectedSubtree {
         process_name: |_, name| String::from_utf8_lossy(name).into_owned(),
         children: &["members", "data"],
         may_protect: true,
+        is_required: false,
         acl: acl.iter().map(|entry| parse_entry(entry).unwrap()).collect(),
     }
 }

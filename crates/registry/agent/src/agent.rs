@@ -77,6 +77,10 @@ impl Agent {
         let wan_host = join_wan_pool(&options).await?;
         options.tags.extend(wan_host.as_ref().map(|_| (WAN_GATEWAY_TAG.to_owned(), String::new())));
         let lan_host = GossipHost::start_with(&options, &core).await?;
+        if lan_host.acl().denies_by_default() {
+            // While an agent without a login is connected, the others leave the znodes open.
+            options.require_login("the cluster's default ACL policy `deny`")?;
+        }
         migrate_external_records(&lan_host);
         warn_of_forgetful_options(&options, &lan_host);
         let datacenters =

@@ -359,6 +359,7 @@ fn protected_subtree(
         children: ZnodeLayout::CHILDREN,
         process_name: |znode, _| ZnodeLayout::agent_of_presence(znode).unwrap_or_default(),
         may_protect: true,
+        is_required: options.api_restriction().is_some(),
         acl,
     }))
 }

@@ -2,9 +2,10 @@
 
 mod from_consul;
 
-use crate::config::{Config, PortSetting, Secret};
+use crate::config::{Config, DefaultPolicy, PortSetting, Secret};
 use crate::datacenters::DATACENTER_TAG;
 use crate::servers::MemberRunner;
+use crate::start::StartError;
 use keyring::Keyring;
 use quorate_client::{Builder, Client, Properties};
 use registry::model::AgentApi;
@@ -38,6 +39,8 @@ pub struct AgentOptions {
     pub data: Option<PathBuf>,
     /// The cluster's encryption keys.
     pub keys: Keyring,
+    /// Whether `keys` come from Consul's keyring, and the start must save them.
+    pub has_unsaved_keys: bool,
     /// The tags that this agent advertises to other agents along with its address.
     pub tags: BTreeMap<String, String>,
     /// The addresses of the HTTP API.
@@ -105,6 +108,7 @@ impl AgentOptions {
             meta: BTreeMap::new(),
             data: None,
             keys: Keyring::default(),
+            has_unsaved_keys: false,
             tags: BTreeMap::new(),
             http: Vec::new(),
             https: Vec::new(),
@@ -157,10 +161,32 @@ impl AgentOptions {
     /// Whether the agent has an ensemble, and a way to keep its other clients out of the agents'
     /// znodes. Only such an agent stores ACLs there.
     pub(crate) fn protects_znodes(&self) -> bool {
-        let can_protect = !self.config.quorate.ensemble_acl.is_empty()
-            || !self.login.identities.is_empty()
-            || self.login.properties.as_ref().is_some_and(Properties::has_login);
+        let acl = self.ensemble_acl().unwrap_or_default();
+        let schemes = self.login.identities.iter().map(|(scheme, _)| scheme.as_str());
+        let can_protect = znode_acls::can_protect(&acl, self.login.properties.as_ref(), schemes);
         self.is_server() || (self.ensemble.is_some() && can_protect)
+    }
+
+    /// The setting by which the API refuses clients that have no credentials, if there is one.
+    #[must_use]
+    pub fn api_restriction(&self) -> Option<&'static str> {
+        let acl = &self.config.acl;
+        if acl.enabled == Some(true) && acl.default_policy == Some(DefaultPolicy::Deny) {
+            return Some("the default ACL policy `deny`");
+        }
+        if !self.https.is_empty() && self.config.https.verify_incoming == Some(true) {
+            return Some("verify_incoming");
+        }
+        self.protection.credentials_flag()
+    }
+
+    /// Refuses an external ensemble whose other clients could bypass `restriction`.
+    pub(crate) fn require_login(&self, restriction: &'static str) -> Result<(), StartError> {
+        self.ensemble_acl()?;
+        if self.ensemble.is_some() && !self.protects_znodes() {
+            return Err(StartError::OpenEnsemble(restriction));
+        }
+        Ok(())
     }
 
     /// Whether the agent runs a Raft member.
@@ -200,8 +226,15 @@ impl AgentOptions {
         bridge.forward_keys.or(self.is_server().then_some(true))
     }
 
+    /// Whether an agent has ever started with the data directory.
+    #[must_use]
+    pub fn has_run_before(&self) -> bool {
+        self.data.as_deref().is_some_and(crate::store::was_used)
+    }
+
     /// The directory in which Consul may have left its files.
-    pub(crate) fn consul_data_dir(&self) -> Option<&Path> {
+    #[must_use]
+    pub fn consul_data_dir(&self) -> Option<&Path> {
         self.config.data_dir.as_deref().or(self.data.as_deref())
     }
 

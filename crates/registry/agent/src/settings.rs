@@ -114,8 +114,15 @@ impl AgentOptions {
         }
         let wide = self.wan.as_ref().and(self.config.serf_wan);
         let is_reachable = wide.into_iter().chain([self.bind.ip()]).any(|ip| !ip.is_loopback());
-        if acl.is_enabled() && self.keys.is_empty() && is_reachable {
-            return Err(StartError::OpenGossip);
+        let protection = if acl.is_enabled() { Some("ACLs") } else { self.api_restriction() };
+        if let Some(protection) = protection
+            && self.keys.is_empty()
+            && is_reachable
+        {
+            return Err(StartError::OpenGossip(protection));
+        }
+        if let Some(restriction) = self.api_restriction() {
+            self.require_login(restriction)?;
         }
         let name_server = NameServer::new(self.dns_settings(), random_seeded_rng())?;
         let configured = self.config.definitions.iter().map(|definition| FileRegistration {

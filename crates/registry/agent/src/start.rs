@@ -74,11 +74,16 @@ pub enum StartError {
     /// A setting is invalid. The text names its file and line, or its key.
     #[error("{0}")]
     Invalid(String),
-    /// ACLs are on, but any host could bypass them.
+    /// The API has this protection, but any host could bypass it.
     #[error(
-        "ACLs cannot be enforced without gossip encryption, because any host that reaches the gossip port can read and change the catalog: set `encrypt`"
+        "{0} cannot be enforced without gossip encryption, because any host that reaches the gossip port can read and change the catalog: set `encrypt` or --keys"
     )]
-    OpenGossip,
+    OpenGossip(&'static str),
+    /// The API has this protection, but any client of the ensemble could bypass it.
+    #[error(
+        "{0} cannot be enforced without a login to the ensemble, because any of its clients can read and change the keys: put a line such as `digest agent:PASSWORD` into a file, and name it in quorate.ensemble_auth_file on all agents"
+    )]
+    OpenEnsemble(&'static str),
 }
 
 impl AgentOptions {
@@ -105,6 +110,10 @@ pub(crate) fn build_core(
     if let Some(directory) = &options.data {
         let failed = |error| StartError::Data(directory.display().to_string(), error);
         let opened = DataDir::open(directory).map_err(failed)?;
+        if options.has_unsaved_keys {
+            // Once the directory has a generation, a start no longer prefers Consul's keyring.
+            options.keys.save().map_err(failed)?;
+        }
         generation = opened.next_generation(wall).map_err(failed)?;
         saved = opened.load_saved()?;
         dir = Some(opened);

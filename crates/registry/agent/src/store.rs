@@ -191,6 +191,11 @@ pub(crate) fn own_directory(given: &Path) -> PathBuf {
     if is_consuls { dir_in_consul_data_dir(given) } else { given.to_owned() }
 }
 
+/// Whether an agent has ever started with this directory.
+pub(crate) fn was_used(given: &Path) -> bool {
+    own_directory(given).join(GENERATION_FILE).exists()
+}
+
 /// The file that exists if the agent with this directory has used an external ensemble.
 pub(crate) fn external_ensemble_file(given: &Path) -> PathBuf {
     own_directory(given).join(EXTERNAL_ENSEMBLE_FILE)

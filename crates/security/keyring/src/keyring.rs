@@ -143,7 +143,7 @@ impl Keyring {
     /// # Errors
     /// If the file cannot be read, or contains something other than keys.
     pub fn read_file(path: &Path) -> Result<Keyring, KeyFileError> {
-        let keys = parse_keys(&std::fs::read_to_string(path)?)?;
+        let keys = parse_keys(&line_files::read(path)?)?;
         Ok(Keyring::from_keys(keys, Some(path.to_owned())))
     }
 
@@ -164,12 +164,23 @@ impl Keyring {
     pub fn reload(&self) -> Result<bool, KeyFileError> {
         let _change = self.0.update_lock.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(file) = &self.0.file else { return Ok(false) };
-        let keys = parse_keys(&std::fs::read_to_string(file)?)?;
+        let keys = parse_keys(&line_files::read(file)?)?;
         let is_same = keys.iter().map(|key| &key.text).eq(self.keys().iter().map(|key| &key.text));
         if !is_same {
             self.replace(keys);
         }
         Ok(!is_same)
+    }
+
+    /// Writes the keys to the keyring's file, if it has one.
+    ///
+    /// # Errors
+    /// If the file cannot be written.
+    pub fn save(&self) -> io::Result<()> {
+        let _change = self.0.update_lock.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(file) = &self.0.file else { return Ok(()) };
+        let text = file_text(&self.keys());
+        replace_file(file, text.as_bytes())
     }
 
     /// Generates a new key, formatted as a line of the key file for [`Keyring::read_file`].
@@ -250,7 +261,7 @@ impl Keyring {
             // communicate with its peers.
             if let Some(file) = &self.0.file {
                 let failed = |error| KeyringError::File(file.clone(), error);
-                replace_file(file, (texts.join("\n") + "\n").as_bytes()).map_err(failed)?;
+                replace_file(file, file_text(&keys).as_bytes()).map_err(failed)?;
             }
             self.replace(keys);
         }
@@ -258,11 +269,17 @@ impl Keyring {
     }
 }
 
+fn file_text(keys: &[ClusterKey]) -> String {
+    keys.iter().flat_map(|key| [&key.text, "\n"]).collect()
+}
+
 /// Parses keys in Consul's format: 16, 24 or 32 bytes in base64, one key per line.
 fn parse_keys(text: &str) -> Result<Vec<ClusterKey>, InvalidKeyError> {
-    let lines = (1..).zip(text.lines()).filter(|(_, line)| !line.trim().is_empty());
-    let keys = lines.map(|(number, line)| ClusterKey::read(line).ok_or(InvalidKeyError(number)));
-    let keys = keys.collect::<Result<Vec<ClusterKey>, InvalidKeyError>>()?;
+    let mut keys = Vec::new();
+    for mut entry in line_files::entries(text) {
+        let key = entry.last_word().ok().and_then(ClusterKey::read);
+        keys.push(key.ok_or(InvalidKeyError(entry.line))?);
+    }
     if keys.is_empty() { Err(InvalidKeyError(1)) } else { Ok(keys) }
 }
 
@@ -284,6 +301,9 @@ mod tests {
         let (one, two) = (made(), made());
         let keys = parse_keys(&format!("{one}\n\n {two} \r\n")).expect("two keys");
         assert_eq!(keys.len(), 2);
+        let edited = format!("\u{feff}# keys\r\n\"{one}\" # new\r\n{two}\r\n");
+        let edited = Keyring::parse(&edited, None).expect("two keys");
+        assert_eq!(edited.apply_command(&KeyringCommand::List).expect("all"), [&*one, &*two]);
         assert!(parse_keys("").is_err(), "nothing must not mean no encryption");
         let short = Keyring::parse("AAECAwQFBgcICQoLDA0ODw==", None).expect("16 bytes suffice");
         assert_eq!(

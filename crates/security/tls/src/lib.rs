@@ -6,7 +6,7 @@
 //!
 //! # Invariants
 //!
-//! - A certificate that cannot be verified is rejected.
+//! - A certificate that cannot be verified is rejected, except by [`unverified_client_config`].
 //! - No error or log line contains a password.
 //! - Revocation checks connect only to URLs in certificates that a trusted CA has signed.
 
@@ -28,6 +28,7 @@ mod signer;
 mod store;
 mod subject;
 mod trust;
+mod unverified;
 
 pub use deprecated::*;
 pub use endpoint::{Client, Server, cryptography};
@@ -46,6 +47,7 @@ pub use session::{NonBlockingWriter, Session};
 pub use store::{jks_entries, pem_blocks};
 pub use subject::subject;
 pub use tokio_rustls::{client, rustls, server};
+pub use unverified::unverified_client_config;
 
 use std::io;
 use tokio::net::TcpStream;

@@ -165,7 +165,7 @@ impl TrustStore {
 }
 
 /// Verifies that the peer holds the private key of its certificate.
-fn verify_handshake(
+pub(crate) fn verify_handshake(
     version: ProtocolVersion,
     message: &[u8],
     certificate: &CertificateDer<'_>,
@@ -195,7 +195,7 @@ fn verify_handshake(
 /// The signature schemes offered to the peer. A Java peer presents its certificate only if this
 /// list includes the algorithm with which the CA signed that certificate. The list therefore ends
 /// with the SHA-1 schemes, although SHA-1 is never accepted for the handshake's own signature.
-fn offered_schemes() -> Vec<SignatureScheme> {
+pub(crate) fn offered_schemes() -> Vec<SignatureScheme> {
     let of_certificates = [SignatureScheme::ECDSA_SHA1_Legacy, SignatureScheme::RSA_PKCS1_SHA1];
     SCHEMES.iter().map(|(scheme, ..)| *scheme).chain(of_certificates).collect()
 }

@@ -66,6 +66,15 @@ impl PortSecurityFlags {
         if self.identity.tls_cert.is_some() { "https" } else { "http" }
     }
 
+    /// A flag that makes the port refuse clients without credentials, if one is given.
+    #[must_use]
+    pub fn credentials_flag(&self) -> Option<&'static str> {
+        if self.token_file.is_some() {
+            return Some("--token-file");
+        }
+        self.tls_client_ca.as_ref().map(|_| "--tls-client-ca")
+    }
+
     /// Reads the files. They are reloaded whenever they change.
     ///
     /// # Errors

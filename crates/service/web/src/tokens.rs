@@ -2,13 +2,12 @@
 
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
-use std::fs::File;
-use std::io::{self, Read};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The tokens in a file, one per line. Empty lines and lines that begin with `#` are ignored.
+/// The tokens in a file, one per line.
 #[derive(Debug)]
 pub struct TokenFile {
     path: PathBuf,
@@ -87,25 +86,13 @@ fn read_token_file(path: &Path) -> Result<Vec<String>, TokenFileError> {
 }
 
 fn read_tokens(path: &Path) -> io::Result<Vec<String>> {
-    let mut text = String::new();
-    File::open(path)?.take(FILE_SIZE_MAX + 1).read_to_string(&mut text)?;
-    if text.len() as u64 > FILE_SIZE_MAX {
-        return Err(io::Error::other(format!("it is longer than {FILE_SIZE_MAX} bytes")));
-    }
-    // Some editors begin a file with a byte order mark.
-    let text = text.trim_start_matches('\u{feff}');
     let mut tokens = Vec::new();
-    for (index, line) in text.lines().enumerate() {
-        let line = line.trim();
-        if line.is_empty() || line.starts_with('#') {
-            continue;
+    for mut entry in line_files::entries(&line_files::read(path)?) {
+        let token = entry.last_word()?;
+        if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
+            return Err(entry.error("a token must be ASCII without spaces, and not empty").into());
         }
-        if !line.bytes().all(|byte| byte.is_ascii_graphic()) {
-            let number = index + 1;
-            let message = format!("line {number}: a token must be ASCII without spaces");
-            return Err(io::Error::other(message));
-        }
-        tokens.push(line.to_owned());
+        tokens.push(token.to_owned());
     }
     Ok(tokens)
 }
@@ -116,8 +103,6 @@ fn hash_tokens(tokens: &[String]) -> BTreeSet<[u8; 32]> {
 
 /// A request reloads the file if it was last read at least this long ago.
 const RELOAD_AFTER: Duration = Duration::from_secs(1);
-/// Enough for ten thousand tokens.
-const FILE_SIZE_MAX: u64 = 1 << 20;
 
 #[cfg(test)]
 mod tests {
@@ -134,8 +119,10 @@ mod tests {
         for (text, expected) in [
             (Some("old\nnew"), [true, true]),
             (Some("new\n"), [false, true]),
-            (Some("old # comment"), [false, true]),
+            (Some("old comment"), [false, true]),
+            (Some("old\n''"), [false, true]),
             (None, [false, true]),
+            (Some("\"old\" # comment\r\nnew#1"), [true, false]),
             (Some(""), [false, false]),
         ] {
             text.map_or_else(|| fs::remove_file(&path), |text| fs::write(&path, text)).unwrap();

@@ -76,8 +76,13 @@ impl TxServer {
     /// If it cannot be started.
     pub fn run_tx_command(&self, words: &[&str]) -> Result<(bool, String)> {
         let mut command = quorate_command("tx")?;
-        command.args(words).args(["--server", &self.servers, "--databases"]);
-        let output = command.arg(self.databases.path()).output()?;
+        command.args(words).args(["--server", &self.servers]);
+        if self.databases.as_file().metadata()?.len() == 0 {
+            command.arg("--no-databases");
+        } else {
+            command.arg("--databases").arg(self.databases.path());
+        }
+        let output = command.output()?;
         Ok((output.status.success(), String::from_utf8([output.stdout, output.stderr].concat())?))
     }
 }

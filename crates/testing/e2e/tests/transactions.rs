@@ -229,7 +229,10 @@ fn a_time_limit_breaks_no_connection_of_psycopg2_or_mysqlclient() -> Result<()> 
 fn dtms_python_sdk_works_with_a_token() -> Result<()> {
     let (fixture, tokens) = (Fixture::start(Software::MariaDb)?, tempfile::NamedTempFile::new()?);
     std::fs::write(&tokens, "s3cret")?;
-    let flags = ["--token-file", tokens.path().to_str().context("a name")?];
+    let auth = tempfile::NamedTempFile::new()?;
+    std::fs::write(&auth, "digest tx:secret")?;
+    let [tokens, auth] = [&tokens, &auth].map(|file| file.path().to_str().context("a name"));
+    let flags = ["--token-file", tokens?, "--auth-file", auth?];
     let server = fixture.serve_with(quorate_command("tx")?, &flags)?;
     fixture.run("dtm_sdk.py", &server, &[&fixture.service.to_string(), "s3cret"])
 }

@@ -8,13 +8,14 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("base", ""),
     ("java-config", ""),
     ("jute", ""),
+    ("line-files", ""),
     ("metrics", ""),
     ("platform", ""),
     ("trace", "base"),
     ("wire", "base jute trace"),
     ("sasl", ""),
     ("kerberos", "sasl"),
-    ("keyring", "base"),
+    ("keyring", "base line-files"),
     ("tls", "base java-config"),
     ("broadcast", "base trace"),
     ("replication", "base trace broadcast"),
@@ -36,7 +37,7 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("server", "platform base jute metrics trace wire sasl kerberos keyring tls broadcast \
         replication paxos totem zab config four-letter-words auth datagrams tree \
         keeper storage node sockets allocator"),
-    ("web", "platform base tls sockets"),
+    ("web", "platform base line-files tls sockets"),
     ("service-client", "tls web"),
     ("quorate-group", "base keyring totem datagrams"),
     ("client-core", "base jute wire sasl"),
@@ -58,7 +59,7 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("atomic-commit", "base"),
     ("quorate-tx", "base tls quorate-client znode-acls atomic-commit"),
     ("saga-core", "base"),
-    ("tx-server", "base web service-client quorate-client quorate-tx saga-core"),
+    ("tx-server", "base line-files web service-client quorate-client quorate-tx saga-core"),
     ("counts", "base jute wire broadcast raft totem zab tree keeper storage node"),
     ("sim-kit", "base trace broadcast replication"),
     ("test-env", ""),
@@ -75,11 +76,11 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("lab", "base trace wire broadcast swim registry client-core atomic-commit sim-kit \
         protocol-sim sim"),
     ("commands", "platform base jute wire broadcast paxos four-letter-words tree storage node web \
-        quorate-group quorate-client znode-acls quorate-tx tx-server sockets tls"),
+        quorate-group quorate-client znode-acls quorate-tx tx-server sockets tls line-files"),
     ("demo", "server web console quorate-client"),
     ("quorate", "platform allocator base metrics wire trace kerberos tls config four-letter-words \
         storage server web ensemble-status console quorate-client quorate-test \
-        agent sim bench lab demo commands sockets"),
+        agent sim bench lab demo commands sockets line-files"),
 ];
 
 /// Returns an error message if the crate `from` is not allowed to depend on the crate `to`.

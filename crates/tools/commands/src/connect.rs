@@ -1,7 +1,8 @@
 //! How the command-line tools connect to an ensemble: identities, TLS, SASL, and the session.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use clap::Args;
+use line_files::{Entry, LineError};
 use quorate_client::{Builder, Client, Error, Properties};
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -24,6 +25,12 @@ pub(crate) struct ConnectOptions {
     /// Session timeout: how long the ensemble may be unresponsive
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_duration)]
     timeout: Duration,
+}
+
+/// The contents of the files in [`ConnectOptions`].
+pub(crate) struct Credentials {
+    pub(crate) properties: Option<Properties>,
+    pub(crate) identities: Vec<(String, String)>,
 }
 
 impl ConnectOptions {
@@ -63,15 +70,24 @@ impl ConnectOptions {
     /// # Errors
     /// If a file cannot be read, or is malformed.
     pub(crate) fn client_builder(&self, servers: &str) -> Result<Builder> {
+        Ok(self.client_builder_with(servers, &self.credentials()?))
+    }
+
+    /// Reads both files. Call it only once, because a file may be a pipe.
+    pub(crate) fn credentials(&self) -> Result<Credentials> {
+        Ok(Credentials { properties: self.properties()?, identities: self.identities()? })
+    }
+
+    pub(crate) fn client_builder_with(&self, servers: &str, credentials: &Credentials) -> Builder {
         let mut builder =
             Client::builder(servers).session_timeout(self.timeout()).on_outage(print_advice);
-        if let Some(properties) = self.properties()? {
-            builder = builder.properties(&properties);
+        if let Some(properties) = &credentials.properties {
+            builder = builder.properties(properties);
         }
-        for (scheme, credentials) in self.identities()? {
-            builder = builder.auth(&scheme, credentials);
+        for (scheme, secret) in &credentials.identities {
+            builder = builder.auth(scheme, secret.clone());
         }
-        Ok(builder)
+        builder
     }
 
     /// Opens a session, runs `action` with it, and closes it.
@@ -124,22 +140,20 @@ pub(crate) fn block_on_new_runtime<T>(work: impl Future<Output = Result<T>>) -> 
 /// # Errors
 /// If the file cannot be read, or a line is malformed.
 pub fn read_identities(path: &Path) -> Result<Vec<(String, String)>> {
-    let text = std::fs::read_to_string(path).with_context(|| path.display().to_string())?;
-    let lines = text.lines().enumerate().map(|(at, line)| (at + 1, line.trim()));
-    let lines = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
-    lines
-        .map(|(number, line)| {
-            let (scheme, credentials) = line.split_once(' ').unwrap_or((line, ""));
-            // The line may contain a password, so the error does not quote it.
-            ensure!(
-                !scheme.contains(':'),
-                "{}: line {number}: expected a scheme and credentials, such as `digest \
-                     user:password`",
-                path.display()
-            );
-            Ok((scheme.to_owned(), credentials.trim().to_owned()))
-        })
-        .collect()
+    let text = line_files::read(path).with_context(|| path.display().to_string())?;
+    let identities: Result<_, _> = line_files::entries(&text).map(parse_identity).collect();
+    identities.with_context(|| path.display().to_string())
+}
+
+fn parse_identity(mut entry: Entry<'_>) -> Result<(String, String), LineError> {
+    let scheme = entry.word()?;
+    let credentials = entry.last_password()?;
+    if scheme.contains(':') || (scheme == "digest" && credentials.is_empty()) {
+        return Err(
+            entry.error("expected a scheme and credentials, such as `digest user:password`")
+        );
+    }
+    Ok((scheme.to_owned(), credentials.to_owned()))
 }
 
 /// Adds the node's path to an error and, for `NoAuth`, advice on which identity to use.

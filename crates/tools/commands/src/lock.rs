@@ -159,7 +159,7 @@ pub fn run_supervisor(arguments: &SupervisorArguments) -> ExitCode {
 fn to_exit_code(outcome: anyhow::Result<u8>) -> ExitCode {
     outcome.map_or_else(
         |error| {
-            eprintln!("quorate: {error:#}");
+            crate::print_error(&error);
             ExitCode::from(EXIT_LOCK_FAILED)
         },
         ExitCode::from,

@@ -11,8 +11,8 @@ mod serve;
 mod show;
 mod watch;
 
-use crate::connect::ConnectOptions;
-use anyhow::{Context, Result, anyhow};
+use crate::connect::{ConnectOptions, Credentials};
+use anyhow::{Context, Result, anyhow, ensure};
 use bulk::{RestoredArguments, SelectionFlags};
 use clap::{Args, Subcommand};
 use databases::ConfiguredDatabases;
@@ -198,11 +198,12 @@ impl TxConnectOptions {
     fn coordinator_builder(
         &self,
         label: &str,
+        credentials: &Credentials,
     ) -> Result<(CoordinatorBuilder, ConfiguredDatabases)> {
         let databases = self.databases.as_deref().map(ConfiguredDatabases::read).transpose()?;
         let databases = databases.unwrap_or_default();
-        let client = self.access.client_builder(&self.server)?.response_size_max(RESPONSE_SIZE_MAX);
-        let builder = Coordinator::with(client);
+        let client = self.access.client_builder_with(&self.server, credentials);
+        let builder = Coordinator::with(client.response_size_max(RESPONSE_SIZE_MAX));
         Ok((databases.add_to(builder.root(&self.root).label(label)), databases))
     }
 
@@ -211,14 +212,14 @@ impl TxConnectOptions {
         label: &str,
         policy: ServiceCallPolicy,
     ) -> Result<TxOperatorCommands> {
-        let builder =
-            self.coordinator_builder(label)?.0.sweep_every(None).keep_outcomes(Duration::ZERO);
+        let (builder, databases) = self.coordinator_builder(label, &self.access.credentials()?)?;
+        let builder = builder.sweep_every(None).keep_outcomes(Duration::ZERO);
         let coordinator = builder.start().await.with_context(|| self.server.clone())?;
         let caller = ServiceCaller::new(policy, ServiceCaller::CALLS_MAX);
         let calls = TccResource::new(coordinator.session(), caller.clone());
         coordinator.add(&calls);
         let sagas = SagaRunner::new(coordinator.clone(), caller, ServiceLimits::default());
-        Ok(TxOperatorCommands { coordinator, calls, sagas, has_databases: !self.no_databases })
+        Ok(TxOperatorCommands { coordinator, calls, sagas, has_databases: !databases.0.is_empty() })
     }
 }
 
@@ -269,8 +270,19 @@ impl Command {
         }
         let tool = self.place().operator_tool("quorate tx", policy).await?;
         let result = self.operate(&tool).await;
+        let has_databases = tool.has_databases;
         tool.close().await;
-        result
+        let is_clean = result?;
+        if let Command::List { place, .. } | Command::Recover { place, .. } = self
+            && let Some(file) = &place.databases
+        {
+            ensure!(
+                has_databases,
+                "{} lists no database, so none was checked: add them, or use --no-databases",
+                file.display()
+            );
+        }
+        Ok(is_clean)
     }
 
     async fn operate(&self, tool: &TxOperatorCommands) -> Result<bool> {

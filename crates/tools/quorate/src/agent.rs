@@ -3,6 +3,7 @@
 mod client;
 mod dev_store;
 mod flags;
+mod gossip_keys;
 mod interfaces;
 mod member;
 mod migration;

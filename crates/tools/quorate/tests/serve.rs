@@ -18,6 +18,8 @@ mod output;
 mod scripts;
 mod shell;
 mod site;
+#[cfg(feature = "transactions")]
+mod transactions;
 mod web_console;
 
 use jute::{Encode, Reader};

@@ -47,6 +47,7 @@ pub struct CoordinatorBuilder {
     sweep_every: Option<Duration>,
     retention: OutcomeRetention,
     protection: Option<Vec<Acl>>,
+    is_protection_required: bool,
 }
 
 /// A coordinator's session, for a [`Resource`] that stores its branches in the ensemble. For a
@@ -123,6 +124,7 @@ impl Coordinator {
             sweep_every,
             retention,
             protection,
+            is_protection_required: false,
         }
     }
 
@@ -282,6 +284,13 @@ impl CoordinatorBuilder {
         self
     }
 
+    /// Makes [`protect_znodes`](Self::protect_znodes) close open znodes without waiting for
+    /// processes that are down, and may come back without the login.
+    pub fn require_protection(mut self) -> CoordinatorBuilder {
+        self.is_protection_required = true;
+        self
+    }
+
     /// Opens a session, and replaces it whenever it is lost. Must be called within a tokio runtime.
     ///
     /// # Errors
@@ -293,6 +302,7 @@ impl CoordinatorBuilder {
             root: self.root,
             children: &[],
             may_protect: self.protection.is_some(),
+            is_required: self.is_protection_required,
             acl: self.protection.unwrap_or_default(),
         };
         let store = CommitStore::open(self.builder, subtree, &self.label, self.retention);

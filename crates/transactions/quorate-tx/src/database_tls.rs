@@ -1,76 +1,97 @@
-//! TLS for database connections, and the trusted CAs.
+//! TLS for connections to PostgreSQL, and the trusted CAs.
 
 use rustls::{ClientConfig, RootCertStore};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tls::{KeyOrTrustStore, Options, StoreFormat};
 
-/// Connection parameters, split into the CA file and the rest.
+/// Connection parameters, split into those for the certificate's check and the rest.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct ParametersAndRootCert {
+pub(crate) struct TlsParameters {
     /// The parameters that the database's client library understands.
     pub(crate) rest: String,
     /// A file of CA certificates: `sslrootcert=FILE`.
     pub(crate) root: Option<PathBuf>,
+    /// False with `sslmode=verify-ca`.
+    checks_name: bool,
 }
 
-/// Extracts `sslrootcert` from a URL or from space-separated parameters. libpq supports it, but the
-/// Rust client libraries do not.
-pub(crate) fn extract_root_cert(parameters: &str) -> ParametersAndRootCert {
-    let is_url = parameters.contains("://");
-    let separator = if is_url { '&' } else { ' ' };
-    let (head, options) = match parameters.split_once('?') {
-        Some((head, options)) if is_url => (Some(head), options),
-        _ if is_url => return ParametersAndRootCert { rest: parameters.to_owned(), root: None },
-        _ => (None, parameters),
-    };
-    let (mut root, mut rest) = (None, Vec::new());
-    for option in options.split(separator) {
-        match option.split_once('=') {
-            Some(("sslrootcert", file)) => root = Some(PathBuf::from(file)),
-            // The certificate is always verified, even with `require`.
-            Some(("sslmode", "verify-ca" | "verify-full")) => rest.push("sslmode=require"),
-            _ => rest.push(option),
+impl TlsParameters {
+    /// Takes what only libpq supports out of a URL or out of space-separated parameters.
+    pub(crate) fn extract(parameters: &str) -> TlsParameters {
+        let is_url = parameters.contains("://");
+        let (head, options) = if is_url { split_query(parameters) } else { ("", parameters) };
+        let separator = if is_url { "&" } else { " " };
+        let (mut root, mut checks_name, mut rest) = (None, true, Vec::new());
+        for option in options.split(separator) {
+            match option.split_once('=') {
+                Some(("sslrootcert", file)) => root = Some(PathBuf::from(file)),
+                // The certificate is always verified, even with `require`.
+                Some(("sslmode", mode @ ("verify-ca" | "verify-full"))) => {
+                    checks_name = mode == "verify-full";
+                    rest.push("sslmode=require");
+                }
+                Some(("sslmode", "allow")) => rest.push("sslmode=prefer"),
+                _ => rest.push(option),
+            }
+        }
+        let rest = rest.join(separator);
+        let mark = if is_url && !rest.is_empty() { "?" } else { "" };
+        TlsParameters { rest: format!("{head}{mark}{rest}"), root, checks_name }
+    }
+
+    /// A configuration that verifies the server as these parameters ask.
+    pub(crate) fn verifying_config(&self) -> Result<ClientConfig, String> {
+        match &self.root {
+            Some(path) if !self.checks_name => {
+                open_client(Options { check_server_name: false, ..options_trusting(path) })
+            }
+            // Public CAs issue certificates to anyone, so only the name identifies the server.
+            Some(_) | None => tls_config(self.root.as_deref()),
         }
     }
-    let rest = rest.join(&separator.to_string());
-    let rest = match head {
-        Some(head) if rest.is_empty() => head.to_owned(),
-        Some(head) => format!("{head}?{rest}"),
-        None => rest,
-    };
-    ParametersAndRootCert { rest, root }
 }
 
 /// A TLS configuration that trusts the CAs in this file, or else those of the operating system.
 pub(crate) fn tls_config(root: Option<&Path>) -> Result<ClientConfig, String> {
-    if let Some(path) = root {
-        // The file may hold a database's own certificate, which must not be trusted as an issuer.
-        let trust_store =
-            Some(KeyOrTrustStore { format: Some(StoreFormat::Pem), ..KeyOrTrustStore::at(path) });
-        let client = tls::Client::open(Options { trust_store, ..Options::default() });
-        return Ok(ClientConfig::clone(&client.map_err(|error| error.to_string())?.config()));
+    match root {
+        Some(path) => open_client(options_trusting(path)),
+        None => config_with_system_roots().map_err(|error| error.to_string()),
     }
+}
+
+/// The file may hold a database's own certificate, which must not be trusted as an issuer.
+fn options_trusting(path: &Path) -> Options {
+    let store = KeyOrTrustStore { format: Some(StoreFormat::Pem), ..KeyOrTrustStore::at(path) };
+    Options { trust_store: Some(store), ..Options::default() }
+}
+
+fn open_client(options: Options) -> Result<ClientConfig, String> {
+    let client = tls::Client::open(options).map_err(|error| error.to_string())?;
+    Ok(ClientConfig::clone(&client.config()))
+}
+
+/// Splits a URL at the `?` of its query. As for the client library, the password ends at the first
+/// `@`, and may contain a `?`.
+fn split_query(url: &str) -> (&str, &str) {
+    let host = url.find('@').unwrap_or(0);
+    match url[host..].find('?') {
+        Some(at) => (&url[..host + at], &url[host + at + 1..]),
+        None => (url, ""),
+    }
+}
+
+fn config_with_system_roots() -> Result<ClientConfig, rustls::Error> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    config_with_roots(roots)
-}
-
-/// A TLS configuration that trusts no server.
-pub(crate) fn config_trusting_none() -> Result<ClientConfig, String> {
-    config_with_roots(RootCertStore::empty())
-}
-
-fn config_with_roots(roots: RootCertStore) -> Result<ClientConfig, String> {
     let builder = ClientConfig::builder_with_provider(Arc::new(tls::cryptography()));
-    let builder =
-        builder.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
+    let builder = builder.with_safe_default_protocol_versions()?;
     Ok(builder.with_root_certificates(roots).with_no_client_auth())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{ParametersAndRootCert, extract_root_cert};
+    use super::TlsParameters;
 
     #[test]
     fn sslrootcert_is_extracted() {
@@ -82,12 +103,13 @@ mod tests {
                 "postgres://a@h/b?sslmode=require&connect_timeout=3",
                 Some("/ca.pem"),
             ),
+            ("postgres://a:p?w@h/b?sslrootcert=ca.pem", "postgres://a:p?w@h/b", Some("ca.pem")),
             ("host=h sslrootcert=ca.pem dbname=b", "host=h dbname=b", Some("ca.pem")),
             ("host=h password='a  b'", "host=h password='a  b'", None),
         ] {
-            let expected =
-                ParametersAndRootCert { rest: rest.to_owned(), root: root.map(Into::into) };
-            assert_eq!(extract_root_cert(text), expected, "{text}");
+            let (rest, root) = (rest.to_owned(), root.map(Into::into));
+            let expected = TlsParameters { rest, root, checks_name: true };
+            assert_eq!(TlsParameters::extract(text), expected, "{text}");
         }
     }
 }

@@ -20,12 +20,12 @@ mod handle;
 mod identity;
 mod statements;
 mod tables;
+mod url;
 
 pub(crate) use connection::check_responses;
 pub use handle::MariaDbBranch;
 pub(crate) use tables::LASTING_WRITES;
 
-use crate::database_tls;
 use crate::error::{SetupError, validate_resource_name};
 use crate::pool::{DatabaseError, Pool, TextRows, first_value, two_column_rows};
 use crate::resource::CachedServerValue;
@@ -42,9 +42,10 @@ use dialect::{
 use handle::BranchStage;
 use mysql_async::{Conn, Opts, OptsBuilder};
 use std::fmt;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::time::Duration;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+use url::MariaDbUrl;
 
 /// A database of MariaDB 10.5 or later, or of MySQL 8.0.29 or later. Only InnoDB tables take part.
 #[derive(Clone)]
@@ -60,6 +61,9 @@ pub type MySql = MariaDb;
 struct MariaDbDriver {
     name: String,
     options: Opts,
+    is_tls_optional: bool,
+    /// When the server last turned out to have no usable TLS.
+    tls_failed_at: Mutex<Option<Instant>>,
     identity: CachedServerValue,
     has_non_transactional_tables: AtomicBool,
 }
@@ -76,9 +80,11 @@ struct MariaDbConnection {
 }
 
 impl MariaDb {
-    /// A database with this name at this URL: `mysql://user:password@host:3306/database`. With
-    /// `?require_ssl=true` or `?sslrootcert=FILE` connections use TLS. The server's certificate
-    /// must be issued by a CA in that file, or else by a CA that Mozilla trusts.
+    /// A database with this name at this URL: `mysql://user:password@host:3306/database`.
+    ///
+    /// By default, connections use TLS if the server offers it, and accept any certificate. With
+    /// `?ssl-mode=REQUIRED` or `?sslrootcert=FILE` they need TLS, and a certificate for the host's
+    /// name from a CA in that file, or else from a CA that Mozilla trusts.
     ///
     /// # Errors
     /// If the name or the URL is invalid.
@@ -99,29 +105,15 @@ impl MariaDb {
         connections_max: usize,
     ) -> Result<MariaDb, SetupError> {
         let name = validate_resource_name(name)?;
-        let database_tls::ParametersAndRootCert { rest, root } =
-            database_tls::extract_root_cert(url);
-        // The library's error may quote part of the URL, so it is not passed on.
-        let options = Opts::from_url(&rest).map_err(|_| {
-            let expected = "expected mysql://user:password@host:port/database".to_owned();
-            SetupError::Parameters(name.clone(), expected)
-        })?;
+        let MariaDbUrl { options, is_tls_optional } =
+            MariaDbUrl::parse(url).map_err(|text| SetupError::Parameters(name.clone(), text))?;
         // Without autocommit a connection cannot finish a detached branch.
         let setup = setup.iter().chain(&["SET autocommit = 1"]).map(|line| (*line).to_owned());
-        let mut tls = options.ssl_opts().cloned();
-        if let Some(root) = root {
-            let roots = vec![root.into()];
-            let own = tls.unwrap_or_default().with_root_certs(roots);
-            tls = Some(own.with_disable_built_in_roots(true));
-        }
-        // By default the library reconnects through the Unix socket whose path the server reports.
-        // On this host, that path may belong to another server.
-        let prefers_socket = options.prefer_socket() && rest.contains("prefer_socket=");
-        let options = OptsBuilder::from_opts(options).prefer_socket(prefers_socket);
-        let options = options.setup(setup.collect()).ssl_opts(tls).into();
         let driver = MariaDbDriver {
             name,
-            options,
+            options: OptsBuilder::from_opts(options).setup(setup.collect()).into(),
+            is_tls_optional,
+            tls_failed_at: Mutex::new(None),
             identity: CachedServerValue::default(),
             has_non_transactional_tables: AtomicBool::new(false),
         };

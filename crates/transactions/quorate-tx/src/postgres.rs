@@ -10,7 +10,7 @@ mod handle;
 pub(crate) use branch::{CLOSE_COMMIT_GUARD, DECLARE_COMMIT_GUARD};
 pub use handle::PostgresBranch;
 
-use crate::database_tls;
+use crate::database_tls::TlsParameters;
 use crate::error::{ENDED_EARLY, SetupError, error_chain, validate_resource_name};
 use crate::pool::{DatabaseError, Pool, first_value, two_column_rows};
 use crate::resource::CachedServerValue;
@@ -40,7 +40,7 @@ pub struct Postgres {
 struct PostgresDriver {
     name: String,
     config: Config,
-    /// The TLS settings. They are used only if `config` requires encryption.
+    /// The TLS settings. They verify the server only if `config` requires encryption.
     tls: MakeRustlsConnect,
     /// Statements to run on each new connection.
     setup: String,
@@ -58,8 +58,10 @@ impl Postgres {
     /// A database with this name and these `tokio_postgres` connection parameters: a string such as
     /// `host=db1 user=app dbname=bank`, or a URL. If several hosts are given, the primary is used.
     ///
-    /// With `sslmode=require` or `sslrootcert=FILE` connections use TLS. The server's certificate
-    /// must be issued by a CA in that file, or else by a CA that the operating system trusts.
+    /// By default, connections use TLS if the server offers it, and accept any certificate. With
+    /// `sslmode=require` or `sslrootcert=FILE` they need TLS, and a certificate for the host's name
+    /// from a CA in that file, or else from a CA that the operating system trusts. With that file,
+    /// `sslmode=verify-ca` accepts any name.
     ///
     /// # Errors
     /// If the name or the parameters are invalid.
@@ -81,11 +83,11 @@ impl Postgres {
         connections_max: usize,
     ) -> Result<Postgres, SetupError> {
         let name = validate_resource_name(name)?;
-        let database_tls::ParametersAndRootCert { rest, root } =
-            database_tls::extract_root_cert(parameters);
+        let parameters = TlsParameters::extract(parameters);
         let fail = |text| SetupError::Parameters(name.clone(), text);
         // The library's error does not quote any parameter value.
-        let mut config = rest.parse::<Config>().map_err(|error| fail(error_chain(&error)))?;
+        let mut config =
+            parameters.rest.parse::<Config>().map_err(|error| fail(error_chain(&error)))?;
         let hosts = config.get_hosts().len().max(config.get_hostaddrs().len());
         if hosts > 1 && config.get_target_session_attrs() == TargetSessionAttrs::Any {
             config.target_session_attrs(TargetSessionAttrs::ReadWrite);
@@ -96,12 +98,19 @@ impl Postgres {
         if config.get_application_name().is_none() {
             config.application_name("quorate");
         }
-        let is_secure = config.get_ssl_mode() == SslMode::Require || root.is_some();
-        config.ssl_mode(if is_secure { SslMode::Require } else { SslMode::Disable });
-        let tls = if is_secure {
-            database_tls::tls_config(root.as_deref())
+        if config.get_hosts().is_empty() {
+            // The library refuses TLS to an address without a name.
+            for address in config.get_hostaddrs().to_vec() {
+                config.host(address.to_string());
+            }
+        }
+        if parameters.root.is_some() {
+            config.ssl_mode(SslMode::Require);
+        }
+        let tls = if config.get_ssl_mode() == SslMode::Require {
+            parameters.verifying_config()
         } else {
-            database_tls::config_trusting_none()
+            tls::unverified_client_config().map_err(|error| error.to_string())
         };
         let tls = MakeRustlsConnect::new(tls.map_err(fail)?);
         let driver = PostgresDriver {

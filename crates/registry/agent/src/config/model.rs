@@ -54,6 +54,8 @@ pub struct Config {
     pub retry_join_wan: Vec<String>,
     /// The gossip key: 16, 24 or 32 bytes as Base64 text.
     pub encrypt: Option<Secret>,
+    /// Whether Consul has used `encrypt` instead of the keys in its data directory.
+    pub disable_keyring_file: bool,
     /// The node's metadata.
     pub node_meta: BTreeMap<String, String>,
     /// Further addresses of the node, by tag.

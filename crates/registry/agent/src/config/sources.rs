@@ -81,6 +81,17 @@ impl AgentConfigSources {
         self
     }
 
+    /// Whether there is a configuration file, or a text in place of one.
+    #[must_use]
+    pub fn has_files(&self) -> bool {
+        let mut diagnostics = ConfigDiagnostics::default();
+        let mut paths = self.image_directory.iter().chain(&self.paths);
+        self.local_config.is_some()
+            || !self.fragments.is_empty()
+            || paths
+                .any(|it| !files::list_config_files(it, self.format, &mut diagnostics).is_empty())
+    }
+
     /// Reads the files and merges all sources. Each call reads the files again.
     ///
     /// # Errors

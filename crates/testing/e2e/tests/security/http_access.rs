@@ -124,8 +124,9 @@ fn every_port_requires_a_token_from_the_current_file() -> Result<()> {
     let (server, [admin, metrics]) =
         server_with_ports(&[format!("quorate.http.tokenFile={}", file.display())])?;
     let agent = Daemon::agent(dir.path(), "--token-file tokens")?;
-    let tx =
-        format!("tx serve --databases /dev/null --server {} --token-file tokens", server.address());
+    fs::write(dir.path().join("auth"), "digest tx:secret")?;
+    let flags = "--no-databases --token-file tokens --auth-file auth";
+    let tx = format!("tx serve --server {} {flags}", server.address());
     let tx = Daemon::start(dir.path(), &tx)?;
     let ports = [
         (admin, "/commands"),

@@ -12,24 +12,24 @@ pub(crate) struct ConfiguredDatabases(pub(crate) BTreeMap<String, ClientDatabase
 
 impl ConfiguredDatabases {
     pub(crate) fn read(path: &Path) -> Result<ConfiguredDatabases> {
-        let text = std::fs::read_to_string(path).with_context(|| path.display().to_string())?;
+        let text = line_files::read(path).with_context(|| path.display().to_string())?;
         ConfiguredDatabases::parse(&text).with_context(|| path.display().to_string())
     }
 
     /// Parses lines that consist of a name and a URL. A line may contain a password, so errors
     /// never quote it.
     fn parse(text: &str) -> Result<ConfiguredDatabases> {
-        let text = text.trim_start_matches('\u{feff}');
         let mut databases = BTreeMap::new();
-        for (number, line) in text.lines().enumerate() {
-            let (line, number) = (line.trim(), number + 1);
-            if line.is_empty() || line.starts_with('#') {
-                continue;
+        for mut entry in line_files::entries(text) {
+            let number = entry.line;
+            let name = entry.word()?;
+            let url = entry.last_word()?;
+            // An invalid name may be a URL with a password.
+            if !quorate_tx::is_name(name) || url.is_empty() {
+                bail!(
+                    "line {number}: expected a name of up to 64 letters, digits and -_. and a URL"
+                );
             }
-            let Some((name, url)) = line.split_once(char::is_whitespace) else {
-                bail!("line {number}: expected a name and a URL");
-            };
-            let url = url.trim();
             let database = match url.split_once("://").map(|(scheme, _)| scheme) {
                 Some("postgres" | "postgresql") => {
                     Postgres::new(name, url).map(ClientDatabase::Postgres)
@@ -72,10 +72,20 @@ mod tests {
     }
 
     #[test]
+    fn quotes_and_comments_are_not_part_of_a_url() {
+        let text =
+            "'bank' \"postgres://app:a#b@db1/bank\"\nshop mysql://db2?ssl-mode=REQUIRED # new";
+        let databases = ConfiguredDatabases::parse(text).unwrap();
+        assert_eq!(databases.0.keys().collect::<Vec<_>>(), ["bank", "shop"]);
+    }
+
+    #[test]
     fn errors_name_the_line_and_no_password() {
         for (text, expected) in [
             ("bank", "line 1: expected a name"),
             ("\nbank oracle://app:s3cret@db", "line 2: expected a URL"),
+            ("bank postgres://app:s3cret@db/bank old", "line 1: unexpected text"),
+            ("postgres://app:s3cret@db/a postgres://db/b", "line 1: expected a name"),
             ("b/k postgres://app:s3cret@db", "line 1"),
             ("bank postgres://app:s3cret@db:port/x", "line 1"),
             ("bank mysql://app:s3cret@db:port/x", "line 1"),

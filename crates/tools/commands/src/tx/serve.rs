@@ -1,5 +1,6 @@
 //! `quorate tx serve`.
 
+use crate::connect::Credentials;
 use crate::tx::{ServicePolicyFlags, TxConnectOptions};
 use anyhow::{Context, Result, ensure};
 use clap::Args;
@@ -61,6 +62,8 @@ impl ServeArguments {
         limits.keep_keys = self.keep_keys.unwrap_or(limits.keep_keys.min(keep));
         ensure!(limits.keep_keys <= keep, "--keep-keys must not be above --keep-outcomes");
         let (mode, mut options) = self.protection.load_tls_and_access()?;
+        let credentials = self.place.access.credentials()?;
+        self.require_no_bypass(&credentials)?;
         options.url_token_path = Some(DTM_PATH);
         let scheme = self.protection.scheme();
         let url = self.url.clone().unwrap_or_else(|| format!("{scheme}://{}", self.http));
@@ -71,17 +74,11 @@ impl ServeArguments {
         if self.url.is_none() && self.http.ip().is_unspecified() {
             eprintln!("quorate: other servers will send clients to {url}: set --url");
         }
-        let (setup, databases) = self.place.coordinator_builder(&url)?;
+        let (setup, databases) = self.place.coordinator_builder(&url, &credentials)?;
         let setup = setup.sweep_every(Some(SWEEP_EVERY)).keep_outcomes(keep).record_every_outcome();
-        let setup = setup.protect_znodes(self.znode_acl.clone());
-        let login = &self.place.access;
-        let has_login = login.properties()?.is_some_and(|it| it.has_login());
-        let is_open = self.znode_acl.is_empty() && !has_login && login.identities()?.is_empty();
-        if is_open && options.tokens.is_some() {
-            eprintln!(
-                "quorate: the API needs a token, but any client of the ensemble can read and change \
-                 the transactions: log in with --auth-file or --client-configuration"
-            );
+        let mut setup = setup.protect_znodes(self.znode_acl.clone());
+        if self.protection.credentials_flag().is_some() {
+            setup = setup.require_protection();
         }
         let coordinator = setup.start().await.with_context(|| self.place.server.clone())?;
         // The service continues the stored sagas at once, which is wrong if they are outdated.
@@ -116,6 +113,28 @@ impl ServeArguments {
         let _ = tokio::time::timeout(STOP_MAX, service.release_sagas()).await;
         coordinator.close(STOP_MAX).await;
         Ok(true)
+    }
+
+    /// Refuses the settings with which a stranger could use the secrets or avoid the API's checks.
+    fn require_no_bypass(&self, credentials: &Credentials) -> Result<()> {
+        let Some(flag) = self.protection.credentials_flag() else {
+            ensure!(
+                self.services.secrets.is_none() || self.http.ip().to_canonical().is_loopback(),
+                "--http {} lets any host have the --secrets sent to services: require --token-file \
+                 or --tls-client-ca",
+                self.http
+            );
+            return Ok(());
+        };
+        let Credentials { properties, identities } = credentials;
+        let schemes = identities.iter().map(|(scheme, _)| scheme.as_str());
+        ensure!(
+            znode_acls::can_protect(&self.znode_acl, properties.as_ref(), schemes),
+            "{flag} cannot be enforced without a login to the ensemble, because any of its clients \
+             can read and change the transactions: put a line such as `digest tx:PASSWORD` into a \
+             file, and name it in --auth-file on all servers and commands"
+        );
+        Ok(())
     }
 }
 

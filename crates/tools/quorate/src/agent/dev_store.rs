@@ -38,8 +38,8 @@ impl DevStore {
         let version = crate::version::full_version();
         let server = Server::start(config, server::Options { workers: 1, version, dialer: None })?;
         options.ensemble = Some(server.address().to_string());
-        if options.config.acl.enabled == Some(true) {
-            // An agent stores tokens only in znodes that it can protect.
+        if options.config.acl.enabled == Some(true) || options.api_restriction().is_some() {
+            // Such an agent needs znodes that it can protect.
             let identity = agent::config::Secret(format!("agent:{}", agent::new_id()));
             options.login.identities.push(("digest".to_owned(), identity));
         }

@@ -1,18 +1,17 @@
 //! Combines Quorate's flags with Consul's flags, environment and files into an agent's options.
 
-use super::interfaces;
 use super::member::InProcessRunner;
+use super::{gossip_keys, interfaces};
 use crate::serve::parse_key_value;
 use agent::config::{
     AgentConfigSources, Config, HostEnvironment, LoadedConfig, Secret, flag_takes_next_argument,
 };
-use agent::{AgentOptions, EnsembleCredentials, GossipPool, Keyring, WanOptions};
+use agent::{AgentOptions, EnsembleCredentials, GossipPool, WanOptions};
 use clap::{Args, Command};
 use quorate_client::Properties;
 use std::ffi::OsString;
-use std::fmt::Display;
-use std::net::{IpAddr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 /// Quorate's own flags. They override Consul's flags and files.
@@ -27,7 +26,8 @@ pub(super) struct AgentFlags {
     /// Address of an agent to join, through which all others are discovered; may be repeated
     #[arg(long, value_name = "HOST[:PORT]")]
     join: Vec<String>,
-    /// Address to listen on for traffic from other agents [default: 0.0.0.0]
+    /// Address to listen on for traffic from other agents [default: 0.0.0.0; 127.0.0.1 without a
+    /// configuration file, an address, a peer, a gossip key or -server]
     #[arg(long, value_name = "IP")]
     bind: Option<IpAddr>,
     /// Gossip port, for traffic from other agents [default: 8301]
@@ -139,7 +139,11 @@ impl AgentFlags {
         if !self.bridge.is_empty() && options.ensemble.is_none() {
             return Err("--bridge needs --ensemble".to_owned());
         }
-        options.keys = self.keyring(&options, &mut warnings)?;
+        gossip_keys::load(&mut options, self.keys.as_deref(), &mut warnings)?;
+        if !self.is_for_other_hosts(&options, sources) {
+            options.bind.set_ip(Ipv4Addr::LOCALHOST.into());
+            warnings.push(LOOPBACK_ONLY.to_owned());
+        }
         options.login = ensemble_credentials(&options.config)?;
         options.member_runner = Some(Arc::new(InProcessRunner));
         options.has_spare_memory = server::has_spare_memory;
@@ -182,60 +186,21 @@ impl AgentFlags {
         }
     }
 
-    /// The gossip keys. As in Consul, keys saved by a key rotation take precedence over the
-    /// `encrypt` setting.
-    fn keyring(
-        &self,
-        options: &AgentOptions,
-        warnings: &mut Vec<String>,
-    ) -> Result<Keyring, String> {
-        let (config, rotated) =
-            (&options.config, options.data.as_ref().map(|it| it.join("keyring")));
-        let named = self.keys.as_ref().or(config.quorate.keys_file.as_ref());
-        if let Some(path) = named.or(rotated.as_ref().filter(|path| path.exists())) {
-            let text = std::fs::read_to_string(path).map_err(error_with_path(path))?;
-            if config.encrypt.as_ref().is_some_and(|key| !text.contains(&key.0)) {
-                warnings.push(format!(
-                    "encrypt: has no effect, because the keys are in {}",
-                    path.display()
-                ));
-            }
-            return Keyring::parse(&text, Some(path.clone())).map_err(error_with_path(path));
-        }
-        let consuls = config.data_dir.as_ref().map(|it| it.join("serf/local.keyring"));
-        // A keyring that the agent may not see must not leave the gossip unencrypted.
-        let consuls = consuls.filter(|path| path.try_exists().unwrap_or(true));
-        if let Some(Secret(key)) = &config.encrypt {
-            warnings.extend(consuls.and_then(|path| rotated_key_warning(key, &path)));
-            return Keyring::parse(key, rotated).map_err(|error| format!("encrypt: {error}"));
-        }
-        // Fall back to Consul's saved keyring. Consul needs `encrypt` only at its first start, so a
-        // configuration may omit it although gossip is encrypted.
-        let Some(path) = consuls else { return Ok(Keyring::default()) };
-        Keyring::parse(&read_consul_keys(&path)?.join("\n"), rotated)
-            .map_err(error_with_path(&path))
+    /// Whether any setting shows that other hosts are meant to reach this agent. The gossip port of
+    /// an agent with a key admits no stranger.
+    fn is_for_other_hosts(&self, options: &AgentOptions, sources: &AgentConfigSources) -> bool {
+        let config = &options.config;
+        let addresses = [self.bind, config.bind_addr, config.serf_lan, options.advertise];
+        let mut client_ports = options.http.iter().chain(&options.https).chain(&options.dns);
+        let has_address = addresses.iter().any(Option::is_some)
+            || client_ports.any(|address| !address.ip().is_loopback());
+        // A bridge gives the agent's address to the clients of its services.
+        let has_peers = !options.join.is_empty()
+            || options.wan.is_some()
+            || config.bootstrap_expect.is_some()
+            || !options.bridges.is_empty();
+        sources.has_files() || has_address || has_peers || config.server || !options.keys.is_empty()
     }
-}
-
-/// The keys that Consul has saved. It encrypts with the first.
-fn read_consul_keys(path: &Path) -> Result<Vec<String>, String> {
-    let text = std::fs::read(path).map_err(error_with_path(path))?;
-    serde_json::from_slice(&text).map_err(error_with_path(path))
-}
-
-/// Consul prefers its saved keys to `encrypt`. An agent cannot, because clusters that have moved
-/// with the key in `encrypt` would split in a rolling upgrade.
-fn rotated_key_warning(encrypt: &str, consuls: &Path) -> Option<String> {
-    let keys = read_consul_keys(consuls).ok()?;
-    if keys.first()? == encrypt {
-        return None;
-    }
-    Some(format!(
-        "encrypt: this agent uses this key, although Consul has replaced it with the first key in \
-         {}. Agents with different keys cannot join each other: unless they have already joined, \
-         put Consul's key into encrypt on all hosts",
-        consuls.display()
-    ))
 }
 
 fn ensemble_credentials(config: &Config) -> Result<EnsembleCredentials, String> {
@@ -252,10 +217,8 @@ fn ensemble_credentials(config: &Config) -> Result<EnsembleCredentials, String> 
     })
 }
 
-/// Prefixes an error with a path.
-fn error_with_path<E: Display>(path: &Path) -> impl Fn(E) -> String {
-    move |error| format!("{}: {error}", path.display())
-}
+const LOOPBACK_ONLY: &str = "this agent listens only on loopback: to let other hosts join it, give \
+    it a gossip key with --keys, or an address with --bind";
 
 #[cfg(test)]
 mod tests {

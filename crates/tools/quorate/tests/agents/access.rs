@@ -27,7 +27,9 @@ fn tokens_from_files_protect_every_interface_and_are_reloaded() {
     let server = Server::start().unwrap();
     let own =
         format!("quorate {{ acl_files = [\"acl.hcl\"], ensemble = \"{}\" }}", server.address());
-    let mut agent = Agent::new("a", &format!("{ACL}{own}"));
+    let login = "quorate { ensemble_auth_file = \"auth\" }\n";
+    let mut agent = Agent::new("a", &format!("{ACL}{login}{own}"));
+    agent.write("auth", "digest agent:secret\n");
     agent.write("acl.hcl", TOKENS);
     agent.start();
     for (query, header) in [

@@ -28,10 +28,12 @@ fn is_closed(agent: &Agent) -> bool {
 #[test]
 fn an_agent_never_has_a_weaker_default_than_its_cluster() {
     let ensemble = Server::start().unwrap();
-    let shared = format!("quorate {{ ensemble = \"{}\" }}\n", ensemble.address());
+    let auth = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&auth, "digest agent:secret").unwrap();
+    let login = format!("ensemble_auth_file = {:?}", auth.path());
+    let shared = format!("quorate {{ ensemble = \"{}\", {login} }}\n", ensemble.address());
     let mut server = with_tokens("server", &format!("{ACL}{shared}"));
     server.put("kv/password?token=root", "1");
-    server.logs("any client of the ensemble can read and change the keys");
     let mut bare = Agent::started("bare", &format!("{KEY}{shared}{}", server.join()));
     let lax = with_tokens("lax", &format!("acl {{ enabled = true }}\n{shared}{}", server.join()));
     for agent in [&bare, &lax] {
@@ -86,10 +88,12 @@ fn an_agent_never_has_a_weaker_default_than_its_cluster() {
     server.logs("the reload turns ACLs off");
     bare.shows("kv/password?raw", "200 OK", true);
     // An agent that finds `deny` in the ensemble keeps it until another agent tells it otherwise.
+    server.write("commands", "addauth digest agent:secret\nget /consul/policy/dc1\n");
     eventually("the ensemble has the open default", || {
-        let get = ["shell", "-server", ensemble.address(), "get", "/consul/policy/dc1"];
-        let epoch = String::from_utf8(command(&get).output().unwrap().stdout).unwrap();
-        Some(epoch).filter(|epoch| epoch.trim() != "2")
+        let commands = std::fs::File::open(server.path("commands")).unwrap();
+        let shell = command(&["shell", "-server", ensemble.address()]).stdin(commands).output();
+        let epoch = String::from_utf8(shell.unwrap().stdout).unwrap();
+        Some(epoch).filter(|epoch| !epoch.lines().any(|line| line == "2"))
     });
     Agent::started("alone", &shared).shows("kv/password?raw", "200 OK", true);
 }

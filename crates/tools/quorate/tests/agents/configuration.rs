@@ -103,18 +103,6 @@ fn validate_takes_the_flags_of_the_start() {
 }
 
 #[test]
-fn validate_warns_of_a_gossip_key_that_consul_has_replaced() {
-    let agent = Agent::new("a", "encrypt = \"AAECAwQFBgcICQoLDA0ODw==\"");
-    std::fs::create_dir_all(agent.path("data/serf")).unwrap();
-    for (saved, warns) in [("AAECAwQFBgcICQoLDA0ODw==", false), ("EBESExQVFhcYGRobHB0eHw==", true)]
-    {
-        agent.write("data/serf/local.keyring", &format!("[{saved:?}]"));
-        let (is_valid, text) = agent.run(&["agent", "validate", "conf"]);
-        assert!(is_valid && text.contains("Consul has replaced it") == warns, "{text}");
-    }
-}
-
-#[test]
 fn maintenance_mode_is_taken_over_from_consul_once() {
     let mut agent = Agent::new("a", "services = [{ name = \"web\" }]");
     std::fs::create_dir_all(agent.path("data/checks")).unwrap();

@@ -9,6 +9,7 @@ mod failures;
 mod memory;
 mod moves;
 mod renames;
+mod safe_defaults;
 mod servers;
 mod startup;
 mod stored_acls;

@@ -111,7 +111,7 @@ fn bootstrap_does_not_open_a_cluster_that_files_secure() {
 fn acls_are_neither_written_nor_trusted_while_their_znodes_are_open() {
     let ensemble = Server::start().unwrap();
     let shared = format!("quorate {{ ensemble = \"{}\" }}\n", ensemble.address());
-    let without_login = Agent::started("a", &format!("{ACL}{shared}"));
+    let without_login = Agent::started("a", &(ACL.replace("deny", "allow") + &shared));
     let refusal = without_login.send("PUT /v1/acl/token?token=root", "", "{}");
     assert!(status(&refusal) == "501" && refusal.contains("ensemble_auth_file"), "{refusal}");
     without_login.put("kv/a?token=root", "");

@@ -9,16 +9,17 @@ use crate::ResourceFailure;
 use crate::pool::{DatabaseDriver, DatabaseError, TextRows};
 use futures_core::future::BoxFuture;
 use mysql_async::prelude::Queryable;
-use mysql_async::{Conn, Error, Row, Value};
+use mysql_async::{Conn, DriverError, Error, IoError, OptsBuilder, Row, Value};
+use std::sync::PoisonError;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
 
 impl DatabaseDriver for MariaDbDriver {
     type Connection = MariaDbConnection;
 
     fn connect(&self) -> BoxFuture<'_, Result<MariaDbConnection, DatabaseError>> {
         Box::pin(async {
-            let conn =
-                Conn::new(self.options.clone()).await.map_err(|error| classify_error(&error))?;
+            let conn = self.open_with_fallback().await.map_err(|error| classify_error(&error))?;
             let mut connection = MariaDbConnection {
                 conn,
                 idle_limit: 0,
@@ -91,6 +92,39 @@ impl DatabaseDriver for MariaDbDriver {
     }
 }
 
+impl MariaDbDriver {
+    /// Tries TLS first. The driver abandons the handshake with a server that has none, and a server
+    /// blocks a host after 100 such attempts without a login, so that result is kept for a while.
+    async fn open_with_fallback(&self) -> Result<Conn, Error> {
+        let failed_at = || self.tls_failed_at.lock().unwrap_or_else(PoisonError::into_inner);
+        let tries_tls = failed_at().is_none_or(|at| at.elapsed() >= TLS_RETRY_AFTER);
+        if tries_tls {
+            match Conn::new(self.options.clone()).await {
+                Err(error) if self.is_tls_optional && is_tls_failure(&error) => {
+                    *failed_at() = Some(Instant::now());
+                }
+                result => return result,
+            }
+        }
+        let result = Conn::new(OptsBuilder::from_opts(self.options.clone()).ssl_opts(None)).await;
+        if matches!(result, Err(Error::Io(_))) {
+            // The server may be restarting with TLS.
+            *failed_at() = None;
+        }
+        result
+    }
+}
+
+fn is_tls_failure(error: &Error) -> bool {
+    if let Error::Io(IoError::Io(error)) = error {
+        return error.get_ref().is_some_and(|cause| cause.is::<rustls::Error>());
+    }
+    matches!(
+        error,
+        Error::Driver(DriverError::NoClientSslFlagFromServer) | Error::Io(IoError::Tls(_))
+    )
+}
+
 /// Fails if the connection has unread responses. After a program has cancelled a query, the driver
 /// can take each statement's response for that of the next, and so report a failure as a success.
 pub(crate) async fn check_responses(conn: &mut Conn) -> Result<(), Error> {
@@ -120,3 +154,5 @@ fn classify_error(error: &Error) -> DatabaseError {
         if is_unclear { ResourceFailure::Unclear(text) } else { ResourceFailure::Refused(text) };
     DatabaseError { code: error.code.to_string(), failure }
 }
+
+const TLS_RETRY_AFTER: Duration = Duration::from_secs(600);

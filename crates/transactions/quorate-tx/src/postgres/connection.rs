@@ -5,6 +5,8 @@ use crate::ResourceFailure;
 use crate::error::{ENDED_EARLY, error_chain};
 use crate::pool::{DatabaseDriver, DatabaseError, TextRows, first_value};
 use futures_core::future::BoxFuture;
+use tokio_postgres::config::SslMode;
+use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Config, SimpleQueryMessage};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
@@ -23,8 +25,7 @@ impl DatabaseDriver for PostgresDriver {
 
     fn connect(&self) -> BoxFuture<'_, Result<PostgresConnection, DatabaseError>> {
         Box::pin(async {
-            let client = open_connection(&self.config, self.tls.clone()).await;
-            let client = client.map_err(|error| classify_error(&error))?;
+            let client = self.open_with_fallback().await?;
             let mut on = PostgresConnection { client, is_direct: false, is_write_protected: false };
             if !self.setup.is_empty() {
                 Self::run(&mut on, &self.setup).await?;
@@ -76,6 +77,38 @@ impl DatabaseDriver for PostgresDriver {
             Ok(true)
         })
     }
+}
+
+impl PostgresDriver {
+    /// As in libpq, `sslmode=prefer` tries plain text if a server that offers TLS does not work
+    /// with it. The library does so only for a server that offers none.
+    async fn open_with_fallback(&self) -> Result<Client, DatabaseError> {
+        let error = match open_connection(&self.config, self.tls.clone()).await {
+            Ok(client) => return Ok(client),
+            Err(error) => error,
+        };
+        if self.config.get_ssl_mode() != SslMode::Prefer || !may_be_caused_by_tls(&error) {
+            return Err(classify_error(&error));
+        }
+        let mut plain = self.config.clone();
+        plain.ssl_mode(SslMode::Disable);
+        match open_connection(&plain, self.tls.clone()).await {
+            Ok(client) => Ok(client),
+            // The server admits no plain text, so the first error is the one to repair.
+            Err(second) if is_not_admitted(&second) => Err(classify_error(&error)),
+            Err(second) => Err(classify_error(&second)),
+        }
+    }
+}
+
+fn may_be_caused_by_tls(error: &tokio_postgres::Error) -> bool {
+    // The library shows the kind of an error only in its text.
+    is_not_admitted(error) || error.to_string().contains("TLS handshake")
+}
+
+/// Whether `pg_hba.conf` may have refused the connection.
+fn is_not_admitted(error: &tokio_postgres::Error) -> bool {
+    error.code() == Some(&SqlState::INVALID_AUTHORIZATION_SPECIFICATION)
 }
 
 async fn open_connection(

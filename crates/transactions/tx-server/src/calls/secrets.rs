@@ -1,6 +1,7 @@
 //! Secret header values. A step refers to them by name, and only the servers know the values.
 
 use crate::UrlAllowlist;
+use line_files::{Entry, LineError};
 use std::path::{Path, PathBuf};
 
 /// A file of lines `NAME URL VALUE`. A value is sent only to addresses that begin with its URL, so
@@ -39,23 +40,39 @@ impl SecretsFile {
     fn with_entries<T>(&self, take: impl FnOnce(&[SecretEntry<'_>]) -> T) -> Result<T, String> {
         let Some(path) = &self.0 else { return Ok(take(&[])) };
         let fail = |why: String| format!("{}: {why}", path.display());
-        let text = std::fs::read_to_string(path).map_err(|error| fail(error.to_string()))?;
-        let lines = text.trim_start_matches('\u{feff}').lines().map(str::trim).zip(1..);
-        let lines = lines.filter(|(line, _)| !line.is_empty() && !line.starts_with('#'));
-        let steps = lines.map(|(line, number)| {
-            parse_entry(line)
-                .ok_or_else(|| fail(format!("line {number}: expected a name, a URL and a value")))
-        });
-        Ok(take(&steps.collect::<Result<Vec<_>, _>>()?))
+        let text = line_files::read(path).map_err(|error| fail(error.to_string()))?;
+        let steps: Result<Vec<_>, _> = line_files::entries(&text).map(parse_entry).collect();
+        Ok(take(&steps.map_err(|error| fail(error.to_string()))?))
     }
 }
 
-fn parse_entry(line: &str) -> Option<SecretEntry<'_>> {
-    let (name, rest) = line.split_once(char::is_whitespace)?;
-    let (url, value) = rest.trim_start().split_once(char::is_whitespace)?;
-    Some(SecretEntry {
-        name,
-        allowed: UrlAllowlist::new(&[url.to_owned()]).ok()?,
-        value: value.trim_start(),
-    })
+fn parse_entry(mut entry: Entry<'_>) -> Result<SecretEntry<'_>, LineError> {
+    let name = entry.word()?;
+    let url = entry.word()?;
+    let value = entry.last_text()?;
+    match UrlAllowlist::new(&[url.to_owned()]) {
+        Ok(allowed) if !value.is_empty() => Ok(SecretEntry { name, allowed, value }),
+        Ok(_) | Err(_) => Err(entry.error("expected a name, a URL and a value")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::SecretsFile;
+
+    #[test]
+    fn comments_and_quotes_are_not_part_of_a_secret() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let secret = |value: &str| {
+            std::fs::write(&file, format!("stock https://stock/ {value}\r\n")).unwrap();
+            SecretsFile::open(file.path())?.get("stock", "https://stock/reserve")
+        };
+        for value in ["Bearer s3#cret", "Bearer s3#cret # expires in May", "\"Bearer s3#cret\""] {
+            assert_eq!(secret(value).as_deref(), Ok("Bearer s3#cret"), "{value}");
+        }
+        for value in ["Bearer #s3cret", "Bearer 's3cret'", "# s3cret"] {
+            let error = secret(value).unwrap_err();
+            assert!(error.contains("line 1: ") && !error.contains("s3cret"), "{error}");
+        }
+    }
 }

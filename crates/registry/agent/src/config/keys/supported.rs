@@ -57,6 +57,9 @@ pub(super) const KEYS: &[KeySpec] = &[
         "agents to join in other datacenters").with_flag("retry-join-wan join-wan"),
     key!("encrypt", GossipKey(config.encrypt),
         "gossip key: 16, 24 or 32 bytes in Base64").with_flag("encrypt"),
+    key!("disable_keyring_file", Switch(config.disable_keyring_file),
+        "prefers `encrypt` to Consul's keyring; the agent still saves the keys that it rotates")
+        .with_switch("disable-keyring-file"),
     key!("node_meta", Meta(config.node_meta), "node metadata").with_flag("node-meta").reloadable(),
     key!("tagged_addresses", Map(config.tagged_addresses), "further addresses of the node"),
     key!("domain", Text(config.domain), "DNS domain").with_flag("domain"),

@@ -69,9 +69,6 @@ pub(super) const KEYS: &[KeySpec] = &[
         "health checks trust the system's CAs, and present no client certificate").with_quiet_values("false"),
     ignored_key("encrypt_verify_incoming encrypt_verify_outgoing",
         "an agent with a gossip key never sends or accepts unencrypted gossip").with_quiet_values("true"),
-    ignored_key("disable_keyring_file",
-        "the agent always saves rotated keys in its data directory")
-        .with_switch("disable-keyring-file").with_quiet_values("false"),
     ignored_key("acl.policy_ttl acl.role_ttl acl.disabled_ttl",
         "the ensemble tells each agent at once when a policy or a role changes"),
     ignored_key("acl.tokens.managed_service_provider acl.msp_disable_bootstrap",
