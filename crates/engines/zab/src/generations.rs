@@ -19,6 +19,7 @@ use base::{Lsn, NodeId};
 use broadcast::Output;
 use std::collections::{BTreeMap, BTreeSet};
 use trace::{EnsembleEvent as Event, OperatorNotice};
+use wire::quorum::Address;
 
 /// The generations that a member stores.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
@@ -27,6 +28,8 @@ pub(crate) struct DiskGenerations {
     pub(crate) own: Option<(NodeId, u64)>,
     /// The latest generation that each other member has announced.
     pub(crate) seen: BTreeMap<NodeId, u64>,
+    /// The election address that each member has announced with that generation (`replaced_hosts`).
+    pub(crate) addresses: BTreeMap<NodeId, String>,
 }
 
 /// What a running member knows about its disk and those of its peers.
@@ -44,6 +47,8 @@ pub(crate) struct DiskGenerationTracker {
     reported_recovery: i64,
     /// The peers that have a history, and have known this member as a voter with a disk.
     witnesses: BTreeSet<NodeId>,
+    /// For each id, the generation of a replaced host that this member has refused.
+    pub(crate) refused: BTreeMap<NodeId, u64>,
 }
 
 impl DiskGenerationTracker {
@@ -57,6 +62,7 @@ impl DiskGenerationTracker {
             reported: 0,
             reported_recovery: 0,
             witnesses: BTreeSet::new(),
+            refused: BTreeMap::new(),
         }
     }
 
@@ -97,6 +103,7 @@ impl CommonMemberState {
         &mut self,
         from: NodeId,
         report: &PeerHistoryReport,
+        address: Option<&Address>,
         out: &mut Vec<Output>,
     ) -> bool {
         let Some(peer) = &report.state else { return false };
@@ -107,7 +114,7 @@ impl CommonMemberState {
         let was_waiting = self.awaits_other_voters();
         let (theirs, was_outdated) = (&peer.generations, self.has_outdated_disk());
         let is_empty = self.history_rank() == EMPTY_HISTORY_RANK;
-        let (ensemble, tracker) = (&self.ensemble, &mut self.disk_generations);
+        let tracker = &mut self.disk_generations;
         // A recovery gives up all other disks, so an empty member must not wait for one of them.
         if is_empty && peer.recovery_epoch < tracker.reported_recovery {
             return false;
@@ -127,13 +134,8 @@ impl CommonMemberState {
         } else {
             tracker.witnesses.remove(&from);
         }
-        let is_member =
-            |node: NodeId| ensemble.peer_addresses(node).is_some() || ensemble.is_voter(node);
-        let is_later = |(_, new): &(NodeId, u64)| tracker.stored.seen.get(&from) < Some(new);
-        if let Some((_, generation)) = theirs.own.filter(is_later).filter(|_| is_member(from)) {
-            tracker.stored.seen.retain(|node, _| is_member(*node));
-            tracker.stored.seen.insert(from, generation);
-            self.store_ensemble_state(out);
+        if let Some((_, generation)) = theirs.own {
+            self.store_peer_disk(from, generation, address, out);
         }
         let is_revealed = self.has_outdated_disk() && !was_outdated;
         if is_revealed {
@@ -143,6 +145,33 @@ impl CommonMemberState {
             );
         }
         is_revealed || self.awaits_other_voters() != was_waiting
+    }
+
+    /// Stores the generation and the address that a member has announced, unless a later disk of
+    /// that member is known.
+    fn store_peer_disk(
+        &mut self,
+        from: NodeId,
+        generation: u64,
+        address: Option<&Address>,
+        out: &mut Vec<Output>,
+    ) {
+        let (ensemble, stored) = (&self.ensemble, &mut self.disk_generations.stored);
+        let is_member =
+            |node: NodeId| ensemble.peer_addresses(node).is_some() || ensemble.is_voter(node);
+        let latest = stored.seen.get(&from).copied();
+        if !is_member(from) || latest > Some(generation) {
+            return;
+        }
+        if latest < Some(generation) {
+            stored.seen.retain(|node, _| is_member(*node));
+            stored.seen.insert(from, generation);
+            stored.addresses.retain(|node, _| *node != from && is_member(*node));
+        }
+        if let Some(address) = address {
+            stored.addresses.insert(from, address.to_string());
+        }
+        self.store_ensemble_state(out);
     }
 
     /// Persists what can wait for the first ping of an epoch, so that the write does not delay a

@@ -40,6 +40,7 @@ mod introspection;
 mod leader;
 mod learner;
 mod reconfiguration;
+mod replaced_hosts;
 mod safeguards;
 mod state;
 mod status;

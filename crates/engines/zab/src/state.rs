@@ -11,6 +11,7 @@
 //! start=4,30000002a   epoch 4 follows this zxid; both are hexadecimal (`dropped_txns`)
 //! generation=1,7      member 1 has written this disk, whose generation is 7 (`generations`)
 //! seen=2,5            member 2 has announced generation 5
+//! address=2,zk2:3888  not in messages: member 2 has announced this address (`replaced_hosts`)
 //! epoch=4             only in messages: the sender's current epoch
 //! entries=true        only in messages: whether the sender's history has entries
 //! ```
@@ -66,6 +67,7 @@ impl StoredEnsembleState {
                 ("start", start) => state.starts.push(parse_epoch_start(start)?),
                 ("generation", own) => state.generations.own = Some(parse_generation(own)?),
                 ("seen", seen) => state.generations.seen.extend([parse_generation(seen)?]),
+                ("address", own) => state.generations.addresses.extend([parse_address(own)?]),
                 _ => {}
             }
         }
@@ -83,7 +85,7 @@ impl StoredEnsembleState {
     /// written the state or is a peer; 0 if it knows of none.
     #[must_use]
     pub fn generation(&self, of: NodeId) -> u64 {
-        let DiskGenerations { own, seen } = &self.generations;
+        let DiskGenerations { own, seen, .. } = &self.generations;
         let own = own.filter(|(owner, _)| *owner == of).map(|(_, generation)| generation);
         own.or_else(|| seen.get(&of).copied()).unwrap_or(0)
     }
@@ -115,6 +117,9 @@ impl fmt::Display for StoredEnsembleState {
         }
         for (member, generation) in &self.generations.seen {
             writeln!(f, "seen={},{generation}", member.0)?;
+        }
+        for (member, address) in &self.generations.addresses {
+            writeln!(f, "address={},{address}", member.0)?;
         }
         Ok(())
     }
@@ -205,6 +210,7 @@ impl CommonMemberState {
             let (mut state, epoch, entries) =
                 (self.ensemble_state(), self.current_epoch, self.has_entries());
             state.generations.own = self.disk_generations.durable;
+            state.generations.addresses.clear();
             suffix::append_text(
                 message,
                 SUFFIX_MAGIC,
@@ -249,6 +255,11 @@ fn parse_generation(text: &str) -> Option<(NodeId, u64)> {
     Some((NodeId(member.parse().ok()?), generation.parse().ok()?))
 }
 
+fn parse_address(text: &str) -> Option<(NodeId, String)> {
+    let (member, address) = text.split_once(',')?;
+    Some((NodeId(member.parse().ok()?), address.to_owned()))
+}
+
 fn parse_hex(text: &str) -> Option<i64> {
     u64::from_str_radix(text, 16).ok().map(u64::cast_signed)
 }
@@ -263,7 +274,7 @@ mod tests {
     fn a_state_is_read_back_and_a_damaged_one_is_refused() {
         let text = "voters=1,2,3\nvoters=1,2 group.1=1:2 weight.1=3 weight.2=1\nversion=a00000000\n\
                     provisional=2,3\nconflicts=1\nrecovered=9\nstart=a,30000002a\n\
-                    generation=1,7\nseen=2,5\n";
+                    generation=1,7\nseen=2,5\naddress=2,[::1]:3888\n";
         let state = StoredEnsembleState::parse(&format!("{text}later=1\n")).expect("a good text");
         assert_eq!(state.to_string(), text);
         for bad in ["voters", "voters=", "voters=1,x", "voters=1,2 group.1=1", "provisional=-"] {

@@ -23,6 +23,7 @@ mod oracle;
 mod pending;
 mod reads;
 mod reconfiguration;
+mod replaced_hosts;
 mod scripts;
 mod stalls;
 mod synchronization;

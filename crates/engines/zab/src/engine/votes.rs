@@ -24,10 +24,8 @@ impl Zab {
             if let Err(refusal) = self.check_sender_history(&notification, now, out) {
                 return self.refuse_foreign_member(link, notification.from, refusal, now, out);
             }
-            if let Some(report) = &notification.report
-                && self.core.compare_generations(notification.from, report, out)
-            {
-                self.restart_election("this member's disk is outdated".to_owned(), now, out);
+            if let Err(refusal) = self.check_sender_disk(&notification, now, out) {
+                return self.refuse_foreign_member(link, notification.from, refusal, now, out);
             }
             self.core.compare_peer_settings(notification.from, &notification.settings, out);
             if let Some(text) = &notification.configuration {
@@ -69,9 +67,28 @@ impl Zab {
         self.core.check_identity(notification.identity, notification.report.as_ref())
     }
 
-    /// Closes the connection to a member of another ensemble. A notification is sent first, so that
-    /// the peer can log the reason too. If the peer's identity is only tentative, the notification
-    /// makes the peer join this ensemble instead.
+    /// Compares the sender's disk generations with this member's.
+    ///
+    /// # Errors
+    /// The reason to log if the sender is a replaced host.
+    fn check_sender_disk(
+        &mut self,
+        notification: &ReceivedNotification,
+        now: Time,
+        out: &mut Vec<Output>,
+    ) -> Result<(), Refusal> {
+        let Some(report) = &notification.report else { return Ok(()) };
+        let addresses = self.core.announced_addresses(notification);
+        self.core.check_sender_host(notification.from, report, &addresses)?;
+        if self.core.compare_generations(notification.from, report, addresses.first(), out) {
+            self.restart_election("this member's disk is outdated".to_owned(), now, out);
+        }
+        Ok(())
+    }
+
+    /// Closes the connection to a member of another ensemble, or to a replaced host. A notification
+    /// is sent first, so that the peer can log the reason too. If the peer's identity is only
+    /// tentative, the notification makes the peer join this ensemble instead.
     fn refuse_foreign_member(
         &mut self,
         link: LinkId,
@@ -252,6 +269,9 @@ impl Zab {
             return;
         }
         let Some(membership) = self.core.parse_configuration(text) else { return };
+        if self.core.is_replaced_in(&membership) {
+            return;
+        }
         // A member that waits to be added has stored only the ids of the voters in force. It needs
         // their addresses, also if its state shows the uncommitted entry that adds it.
         let is_needed = self.core.is_joining

@@ -21,7 +21,7 @@ use wire::quorum::{
 ///
 /// # Errors
 /// The reason why the learner cannot join: it sent no id, its protocol is too old, it belongs to
-/// another ensemble, or it has a later configuration.
+/// another ensemble, it is a replaced host, or it has a later configuration.
 pub(crate) fn read_learner_info(
     state: &CommonMemberState,
     packet: &Packet<'_>,
@@ -47,7 +47,8 @@ pub(crate) fn read_learner_info(
     // own ensemble would continue after that epoch.
     let report = PeerHistoryReport::from_packet(packet.data)
         .unwrap_or_else(|| PeerHistoryReport::inferred(accepted, epoch_start_zxid(accepted)));
-    state.check_forced_recovery(&report).map_err(refuse)?;
+    state.check_forced_recovery(&report).map_err(&mut refuse)?;
+    state.check_learner_host(to_node_id(info.server_id), &report).map_err(refuse)?;
     let committed = state.ensemble.committed.version();
     if info.config_version > committed {
         let version = info.config_version;

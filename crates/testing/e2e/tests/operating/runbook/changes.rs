@@ -126,6 +126,30 @@ fn a_replaced_host_that_starts_again_is_named(kind: &ServerKind) -> Result<()> {
     Ok(())
 }
 
+#[test]
+#[ignore = "slow"]
+fn a_replaced_zab_host_does_not_take_the_place_of_its_stopped_successor() -> Result<()> {
+    for lines in [&[][..], &["reconfigEnabled=true", "skipACL=yes", "standaloneEnabled=false"]] {
+        let mut ensemble = running_site(&ServerKind::QUORATE, &[1, 2, 3, 3], lines)?;
+        let writer = CheckedWriter::on_all_hosts(&ensemble);
+        ensemble.kill(2)?;
+        change(&mut ensemble, &writer, &[0, 1, 3])?;
+        ensemble.stop(3)?;
+        ensemble.start(2)?;
+        wait_until("the old host is refused", || {
+            let log = std::fs::read_to_string(ensemble.log_path(ensemble.wait_for_leader()?))?;
+            Ok(log.contains("a replaced host runs as member 3"))
+        })?;
+        writer.wait_for_write("beside the old host")?;
+        ensure!(member_status(&ensemble, 2)?["role"].is_null(), "{lines:?}");
+        ensemble.stop(2)?;
+        ensemble.stop(0)?;
+        ensemble.start(3)?;
+        writer.wait_for_write("with the successor's vote")?;
+    }
+    Ok(())
+}
+
 fn static_members_move_grow_and_shrink(kind: &ServerKind) -> Result<()> {
     move_grow_and_shrink(kind, &[])
 }
