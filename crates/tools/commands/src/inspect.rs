@@ -33,24 +33,39 @@ mod txn_text;
 mod verify;
 mod votes;
 
-pub use changes::ChangesArguments;
-
+use changes::ChangesArguments;
 use clap::{Args, Subcommand};
 use std::io::{self, BufWriter, Write};
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 /// Print, verify, summarize, compare and repair transaction logs and snapshots.
 #[derive(Debug, Args)]
-#[command(after_help = "Exit codes: 0 no problems, 1 damage, differences or failure, 2 usage")]
+#[command(
+    after_help = "Exit codes: 0 no problems, 1 damage, differences or failure, 2 usage, 3 unknown"
+)]
 pub struct Arguments {
     #[command(subcommand)]
     command: Command,
 }
 
 impl Arguments {
-    /// The arguments of `inspect changes`, in which the caller must resolve a `zoo.cfg`.
-    pub fn changes_mut(&mut self) -> Option<&mut ChangesArguments> {
-        if let Command::Changes(arguments) = &mut self.command { Some(arguments) } else { None }
+    /// The data directory and the log directory, if the first may be a `zoo.cfg`. The caller must
+    /// resolve that.
+    pub fn data_dirs_mut(&mut self) -> Option<(&mut PathBuf, &mut Option<PathBuf>)> {
+        match &mut self.command {
+            Command::Changes(changes) => Some((&mut changes.data, &mut changes.log_dir)),
+            Command::Verify(verify) if !kind::is_data_file(&verify.path) => {
+                Some((&mut verify.path, &mut verify.log_dir))
+            }
+            Command::Verify(_)
+            | Command::Log(_)
+            | Command::Journal(_)
+            | Command::Snapshot(_)
+            | Command::Summary(_)
+            | Command::Diff(_)
+            | Command::Repair(_) => None,
+        }
     }
 }
 
@@ -73,6 +88,8 @@ enum InspectionResult {
     Good,
     /// Damage or differences were found and printed.
     Bad,
+    /// No damage was found, but files that a verdict needs are not there.
+    Unknown,
 }
 
 /// Runs the command; results go to stdout, errors and notices to stderr.
@@ -86,6 +103,7 @@ pub fn run(arguments: &Arguments) -> ExitCode {
     match outcome {
         Ok(InspectionResult::Good) => ExitCode::SUCCESS,
         Ok(InspectionResult::Bad) => ExitCode::FAILURE,
+        Ok(InspectionResult::Unknown) => ExitCode::from(3),
         Err(error) if is_closed_pipe(&error) => ExitCode::SUCCESS,
         Err(error) => crate::report_failure(error),
     }

@@ -247,9 +247,8 @@ fn back_up(mut arguments: commands::backup::BackupArguments) -> ExitCode {
 }
 
 fn inspect(mut arguments: commands::inspect::Arguments) -> ExitCode {
-    if let Some(changes) = arguments.changes_mut()
-        && let Err(text) =
-            config_sources::resolve_data_dirs(&mut changes.data, &mut changes.log_dir)
+    if let Some((data, log_dir)) = arguments.data_dirs_mut()
+        && let Err(text) = config_sources::resolve_data_dirs(data, log_dir)
     {
         return serve::fail(serve::BAD_CONFIG, &text);
     }

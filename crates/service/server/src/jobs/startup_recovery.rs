@@ -250,9 +250,9 @@ fn log_recovery(tree: &Tree, restore_report: &RestoreReport, took: &RecoveryTime
     let RestoreReport { snapshot, replayed, skipped_snapshots, findings: anomalies, .. } =
         restore_report;
     for (snapshot, error) in skipped_snapshots {
-        let path = snapshot.path.display();
+        let (path, damage) = (snapshot.path.display(), describe_damage(error));
         tracing::warn!(
-            %path, %error, "a snapshot is damaged; recovered from an older one and the log"
+            %path, %damage, "a snapshot is damaged; recovered from an older one and the log"
         );
     }
     for anomaly in anomalies {
@@ -283,4 +283,12 @@ fn log_recovery(tree: &Tree, restore_report: &RestoreReport, took: &RecoveryTime
         "Snapshot loaded in {took_ms} ms, highest zxid is {zxid}, digest is {digest}"
     );
     tracing::info!("{replayed} txns loaded in {} ms", millis(took.replay));
+}
+
+/// The cause alone. The error's own text has advice for a server that cannot start.
+fn describe_damage(error: &storage::Error) -> String {
+    if let storage::Error::Corrupt { offset, damage, .. } = error {
+        return format!("{damage} at byte {offset}");
+    }
+    error.to_string()
 }

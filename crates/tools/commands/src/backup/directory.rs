@@ -74,7 +74,7 @@ pub(crate) fn read_state(
     replay_to_zxid(&disk, &dirs, at)
 }
 
-pub(super) const LOG_ELSEWHERE_TEXT: &str =
+pub(crate) const LOG_ELSEWHERE_TEXT: &str =
     "if there is a dataLogDir, pass the zoo.cfg or --log-dir";
 const OUTDATED_LOG_TEXT: &str = "the log ends before the snapshot: unless a state transfer was the \
     last change, check that --log-dir is the current dataLogDir";

@@ -19,16 +19,16 @@ use wire::{Txn, TxnHeader, TxnRecord, validate_path};
 /// Pass a line's `before` to `quorate backup --from-data --at` to get the state before that change.
 /// The list reaches back to the member's oldest snapshot. The server may be running.
 #[derive(Debug, Args)]
-pub struct ChangesArguments {
+pub(crate) struct ChangesArguments {
     /// The member's zoo.cfg, or its dataDir
     #[arg(value_name = "ZOO_CFG | DIR")]
-    pub data: PathBuf,
+    pub(super) data: PathBuf,
     /// The path of the znode
     #[arg(value_name = "PATH")]
     path: String,
     /// The dataLogDir, if it differs from DIR
     #[arg(long, value_name = "DIR")]
-    pub log_dir: Option<PathBuf>,
+    pub(super) log_dir: Option<PathBuf>,
 }
 
 /// Prints the changes to one subtree.

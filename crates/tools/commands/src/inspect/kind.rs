@@ -51,3 +51,11 @@ impl FileKind {
         })
     }
 }
+
+/// Whether a path is a log, a snapshot or a journal segment. The name counts too, because the first
+/// bytes may be damaged.
+pub(crate) fn is_data_file(path: &Path) -> bool {
+    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let has_data_name = ["log.", "snapshot.", "journal."].iter().any(|it| name.starts_with(it));
+    path.is_file() && (has_data_name || FileKind::detect(path).is_ok())
+}

@@ -329,6 +329,36 @@ fn a_good_directory_verifies_and_its_digests_are_compared() {
     assert!(out.contains("24 transactions on") && out.contains("21 digests compared"), "{out}");
 }
 
+#[test]
+fn snapshots_without_their_log_get_no_verdict() {
+    let (dir, empty) = (data_dir(), tempfile::tempdir().unwrap());
+    fs::remove_file(dir.path().join("version-2/log.1")).unwrap();
+    let with_log_dir = ["verify", text(dir.path()), "--log-dir", text(empty.path())];
+    for words in [&with_log_dir[..2], &with_log_dir] {
+        let (result, out) = inspect(words);
+        assert_eq!(result, Ok(InspectionResult::Unknown), "{out}");
+        assert!(out.ends_with("\nunknown\n") && !out.contains("BAD"), "{out}");
+    }
+    fs::write(dir.path().join("version-2/quorate.has-log"), "").unwrap();
+    assert!(bad(&with_log_dir).contains("the log is missing"));
+}
+
+#[test]
+fn a_sound_log_after_a_damaged_one_is_not_called_bad() {
+    let dir = data_dir();
+    let log = dir.path().join("version-2/log.1");
+    let json = good(&["log", "--json", text(&log)]);
+    let tenth: serde_json::Value = serde_json::from_str(json.lines().nth(9).unwrap()).unwrap();
+    let (bytes, offset) = (fs::read(&log).unwrap(), tenth["offset"].as_u64().unwrap() as usize);
+    fs::write(&log, &bytes[..offset]).unwrap();
+    let later = log.with_file_name("log.a");
+    fs::write(&later, [&bytes[..16], &bytes[offset..]].concat()).unwrap();
+    flip(&log, position_of(&log, b"hello"));
+    let out = bad(&["verify", text(dir.path())]);
+    assert!(out.contains(&format!("BAD  {}: ", log.display())), "{out}");
+    assert!(out.contains(&format!("ok   {}: 15 transactions", later.display())), "{out}");
+}
+
 /// Output that removes a file once the check has reached the log, as a running server may.
 struct RemovingOutput(PathBuf);
 

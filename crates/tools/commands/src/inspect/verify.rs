@@ -23,8 +23,8 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use storage::journal::{list_segments, read_journal};
 use storage::{
-    Error, LogAnomaly, LogReader, LogWriterState, ReadOptions, SnapshotFile, SnapshotItem,
-    list_logs, list_snapshots,
+    DataDirs, Error, LogAnomaly, LogReader, LogWriterState, ReadOptions, SnapshotFile,
+    SnapshotItem, list_logs, list_snapshots,
 };
 use tree::{Config, Tree, TreeBuilder};
 use wire::{TxnDigest, TxnRecord};
@@ -33,12 +33,12 @@ use wire::{TxnDigest, TxnRecord};
 /// mismatches.
 #[derive(Debug, Args)]
 pub(crate) struct Arguments {
-    /// The dataDir, its version-2 directory, or a single log or snapshot
-    #[arg(value_name = "DIR | FILE")]
-    path: PathBuf,
+    /// The server's zoo.cfg, its dataDir or version-2 directory, or a single log or snapshot
+    #[arg(value_name = "ZOO_CFG | DIR | FILE")]
+    pub(super) path: PathBuf,
     /// The dataLogDir or its version-2 directory, if it differs from the dataDir
     #[arg(long, value_name = "DIR")]
-    log_dir: Option<PathBuf>,
+    pub(super) log_dir: Option<PathBuf>,
     /// A running server is writing to the log: treat invalid data after the last record as the end
     /// of the log
     #[arg(long)]
@@ -49,6 +49,8 @@ pub(crate) struct Arguments {
 const MISMATCHES_SHOWN: u64 = 10;
 const SKIPPED_SNAPSHOT_TEXT: &str =
     "a server skips a damaged snapshot: if the replay below is ok, no data is lost";
+const NOTHING_LOGGED_TEXT: &str =
+    "either nothing was written after the snapshot, or the log is lost or elsewhere";
 const NOT_CAUGHT_UP_TEXT: &str = "this member has not caught up since it started without data: it starts, \
                           but its files are not a complete copy";
 
@@ -66,7 +68,7 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Inspecti
         return verifier.print_verdict();
     }
     let log_path = arguments.log_dir.as_deref();
-    let active = directory::active_engine_dirs(path, log_path)?;
+    let active = find_engine_dirs(path, log_path)?;
     let journalled = active.as_ref().filter(|(engine, _)| *engine != EngineKind::Zab);
     let (dir, log_dir) = match &journalled {
         Some((_, dirs)) => (dirs.snapshots(), dirs.logs()),
@@ -79,21 +81,16 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Inspecti
     let is_readable = match (has_journal, &journalled) {
         (true, _) => verifier.verify_journal(&log_dir)?,
         (false, Some(_)) => {
-            let dir = log_dir.display();
-            verifier.report_problem(&format!(
-                "{dir}: no journal; if there is a dataLogDir, pass --log-dir"
-            ))?;
+            verifier.report_missing_journal(&log_dir, log_path)?;
+            false
+        }
+        (false, None) if list_logs(&verifier.disk, &log_dir)?.is_empty() => {
+            let dirs = active.as_ref().map(|(_, dirs)| dirs);
+            verifier.report_missing_log(&log_dir, log_path, dirs)?;
             false
         }
         (false, None) => {
             verifier.verify_logs(&log_dir)?;
-            if log_path.is_none() && list_logs(&verifier.disk, &log_dir)?.is_empty() {
-                writeln!(verifier.out, "note {}", directory::NO_LOG_TEXT)?;
-            } else if let Some((_, dirs)) = &active
-                && let Err(error) = storage::check_log_exists(&verifier.disk, dirs)
-            {
-                verifier.report_problem(&error.to_string())?;
-            }
             true
         }
     };
@@ -107,11 +104,26 @@ pub(crate) fn run(arguments: &Arguments, out: &mut dyn Write) -> Result<Inspecti
         Some(_) if !is_readable => {}
         Some(_) if journalled.is_some() => verifier.replay_journal(path, log_path)?,
         Some(_) if has_journal => {
-            writeln!(verifier.out, "note no replay: the path does not show the journal's engine")?;
+            verifier.report_unknown("no replay: the path does not show the journal's engine")?;
         }
         Some(newest) => verifier.replay_logs(&newest, &log_dir)?,
     }
     verifier.print_verdict()
+}
+
+/// The active engine and its directories, also if the log directory is empty.
+fn find_engine_dirs(data: &Path, log: Option<&Path>) -> Result<Option<(EngineKind, DataDirs)>> {
+    if let Some(found) = directory::active_engine_dirs(data, log)? {
+        return Ok(Some(found));
+    }
+    let Some(log) = log else { return Ok(None) };
+    // A log directory without `version-2` may still hold copies of the files.
+    if log.is_dir() && !list_logs(&InspectionDisk::read_only(), log)?.is_empty() {
+        return Ok(None);
+    }
+    let Some((engine, dirs)) = directory::active_engine_dirs(data, None)? else { return Ok(None) };
+    let log = log.join(engine.capabilities().folder);
+    Ok(Some((engine, DataDirs { log, ..dirs })))
 }
 
 /// The directory that holds the files of a data directory.
@@ -139,7 +151,11 @@ struct Verifier<'a> {
 impl Verifier<'_> {
     /// Prints the final verdict.
     fn print_verdict(self) -> Result<InspectionResult> {
-        let text = if self.verdict == InspectionResult::Good { "good" } else { "NOT good" };
+        let text = match self.verdict {
+            InspectionResult::Good => "good",
+            InspectionResult::Bad => "NOT good",
+            InspectionResult::Unknown => "unknown",
+        };
         writeln!(self.out, "{text}")?;
         Ok(self.verdict)
     }
@@ -175,6 +191,42 @@ impl Verifier<'_> {
         self.verdict = InspectionResult::Bad;
         writeln!(self.out, "BAD  {text}")?;
         Ok(())
+    }
+
+    fn report_unknown(&mut self, text: &str) -> Result<()> {
+        if self.verdict == InspectionResult::Good {
+            self.verdict = InspectionResult::Unknown;
+        }
+        writeln!(self.out, "note {text}")?;
+        Ok(())
+    }
+
+    /// `given` is the log directory that the operator or the `zoo.cfg` has named.
+    fn report_missing_journal(&mut self, dir: &Path, given: Option<&Path>) -> Result<()> {
+        let text = format!("{}: no journal", dir.display());
+        match given {
+            Some(_) => self.report_problem(&text),
+            None => self.report_unknown(&format!("{text}; {}", directory::LOG_ELSEWHERE_TEXT)),
+        }
+    }
+
+    /// Like [`Verifier::report_missing_journal`], but a new or restored server has no log either.
+    fn report_missing_log(
+        &mut self,
+        dir: &Path,
+        given: Option<&Path>,
+        dirs: Option<&DataDirs>,
+    ) -> Result<()> {
+        let text = format!("{}: no transaction log", dir.display());
+        if given.is_none() {
+            return self.report_unknown(&format!("{text}; {}", directory::LOG_ELSEWHERE_TEXT));
+        }
+        if let Some(dirs) = dirs
+            && let Err(error) = storage::check_log_exists(&self.disk, dirs)
+        {
+            return self.report_problem(&error.to_string());
+        }
+        self.report_unknown(&format!("{text}; {NOTHING_LOGGED_TEXT}"))
     }
 
     /// Checks every snapshot. Returns the newest good one.
@@ -225,15 +277,21 @@ impl Verifier<'_> {
         if let Some(Error::Corrupt { path, .. }) = &failure {
             damaged.push(path);
         }
-        for file in list_logs(&self.disk, dir)? {
+        let logs = list_logs(&self.disk, dir)?;
+        for file in &logs {
             let name = self.disk.real_path(&file.path).display().to_string();
-            let verdict = if damaged.contains(&file.path.as_path()) { "BAD " } else { "ok  " };
+            let is_damaged = damaged.contains(&file.path.as_path());
+            let verdict = if is_damaged { "BAD " } else { "ok  " };
             match files.get(&file.path) {
                 Some((count, first, last)) => {
                     writeln!(
                         self.out,
                         "{verdict} {name}: {count} transactions, {first} to {last}"
                     )?;
+                }
+                // The reader has stopped at an earlier log, which says nothing about this one.
+                None if failure.is_some() && logs.len() > 1 && !is_damaged => {
+                    self.verify_log_alone(&file.path)?;
                 }
                 None if failure.is_some() => writeln!(self.out, "BAD  {name}: not read")?,
                 None => writeln!(self.out, "{verdict} {name}: no transactions")?,
@@ -244,6 +302,15 @@ impl Verifier<'_> {
             Some(error) => self.report_problem(&log::error_text(&self.disk, &error)),
             None => Ok(()),
         }
+    }
+
+    fn verify_log_alone(&mut self, path: &Path) -> Result<()> {
+        let (disk, dir) = InspectionDisk::one_log(path);
+        let mut alone =
+            Verifier { disk, options: self.options, out: &mut *self.out, verdict: self.verdict };
+        alone.verify_logs(&dir)?;
+        self.verdict = alone.verdict;
+        Ok(())
     }
 
     /// Checks every segment of a journal. Returns whether a member could read it.

@@ -110,7 +110,8 @@ fn a_forgotten_log_directory_is_reported() -> Result<()> {
     is_refused("backup", &[&to, "--keep=1", "--from-data", &data], cause)?;
     let output = try_run("backup", &[&to, "--from-data", &data], "")?;
     ensure!(output.status.success() && String::from_utf8(output.stderr)?.contains(cause));
-    ensure!(run("inspect", &["verify", &data], "")?.contains(cause));
+    let output = try_run("inspect", &["verify", &data], "")?;
+    ensure!(output.status.code() == Some(3) && String::from_utf8(output.stdout)?.contains(cause));
     run("backup", &[&to, "--keep=1", "--from-data", &data, "--log-dir", &logs], "").map(drop)
 }
 

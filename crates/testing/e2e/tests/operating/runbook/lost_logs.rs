@@ -83,6 +83,43 @@ fn a_standalone_server_refuses_to_start_until_the_loss_is_accepted() -> Result<(
 }
 
 #[test]
+fn verify_finds_the_log_through_the_configuration_file() -> Result<()> {
+    let logs = tempfile::tempdir()?;
+    let line = format!("dataLogDir={}", logs.path().display());
+    let mut server = Server::start(ServerKind::QUORATE, Config::from_lines(&[&line]))?;
+    shell(&server, &["create", "/marker"], "Created")?;
+    server.stop()?;
+    let (config, data) = (config_file(&server), server.data_directory().display().to_string());
+    expect(&["inspect", "verify", &config], 0, "\ngood\n")?;
+    let log = logs.path().join("version-2/log.1");
+    let mut bytes = fs::read(&log)?;
+    let at = bytes.windows(7).position(|part| part == b"/marker").context("no record")?;
+    bytes[at] ^= 1;
+    fs::write(log, bytes)?;
+    expect(&["inspect", "verify", &config], 1, "checksum mismatch")?;
+    expect(&["inspect", "verify", &data], 3, "\nunknown\n").map(drop)
+}
+
+#[test]
+fn a_damaged_snapshot_that_the_log_replaces_needs_no_action() -> Result<()> {
+    let mut server = Server::start(ServerKind::QUORATE, Config::default())?;
+    shell(&server, &["create", "/kept"], "Created")?;
+    server.stop()?;
+    let dir = server.data_directory().join("version-2");
+    let mut bytes = fs::read(dir.join("snapshot.0"))?;
+    let at = bytes.windows(6).position(|part| part == b"/quota").context("no znode")?;
+    bytes[at + 1] ^= 1;
+    fs::write(dir.join("snapshot.3"), bytes)?;
+    server.start_again()?;
+    shell(&server, &["ls", "/"], "kept")?;
+    let log = fs::read_to_string(server.data_directory().with_file_name("log"))?;
+    let warning = log.lines().find(|line| line.contains("a snapshot is damaged"));
+    let warning = warning.with_context(|| format!("no warning in {log}"))?;
+    assert!(warning.contains("checksum mismatch") && !warning.contains("myid"), "{warning}");
+    Ok(())
+}
+
+#[test]
 fn a_log_may_move_with_its_setting() -> Result<()> {
     let mut old = Server::start(ServerKind::QUORATE, Config::default())?;
     shell(&old, &["create", "/a"], "Created")?;
