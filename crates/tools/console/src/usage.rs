@@ -33,6 +33,10 @@ pub struct ServerUsage {
     pub watches: Option<PathsBySession>,
     /// The ephemeral znodes of each session.
     pub ephemerals: Option<PathsBySession>,
+    /// Whether the server is Quorate, and not ZooKeeper.
+    pub is_quorate: bool,
+    /// ZooKeeper's system properties, as `-Dname=value`. Only its admin server reports them.
+    pub jvm_flags: Option<Vec<String>>,
     /// The commands that gave no result.
     pub omissions: Vec<(Word, Omission)>,
 }
@@ -57,12 +61,12 @@ enum Response {
 }
 
 impl UsagePort {
-    /// Asks for the metrics, connections and watches.
+    /// Asks for the metrics, connections, watches and JVM flags.
     ///
     /// # Errors
     /// If the server does not respond, or is not serving.
     pub async fn poll_usage(&self) -> Result<ServerUsage, String> {
-        let mut usage = ServerUsage { metrics: self.basic_metrics().await?, ..Default::default() };
+        let mut usage = self.basic_usage().await?;
         if let UsagePort::Client(_) = self {
             let more = self.ask(Word::Mntr, parse_metrics, &mut usage).await;
             usage.metrics.extend(more.unwrap_or_default());
@@ -81,19 +85,17 @@ impl UsagePort {
         usage.ephemerals = self.list(Word::Dump, count, parse_dump, usage).await;
     }
 
-    /// The metrics that need no entry in the whitelist.
-    async fn basic_metrics(&self) -> Result<BTreeMap<String, usize>, String> {
+    /// What needs no entry in the whitelist.
+    async fn basic_usage(&self) -> Result<ServerUsage, String> {
         let mut server = match self {
             UsagePort::Client(endpoints) => endpoints.all().next().ok_or("no host is given")?,
-            UsagePort::Admin(client) => {
-                let metrics = parse_metrics(&fetch_command(client, Word::Mntr).await?);
-                let metrics = metrics.filter(|metrics| metrics.contains_key("znode_count"));
-                return metrics.ok_or_else(|| NOT_SERVING.to_owned());
-            }
+            UsagePort::Admin(client) => return basic_usage_from_admin(client).await,
         };
         server.time_max = FIRST_RESPONSE_TIME_MAX;
         let report = poll_member(&server, MemberPollReport::default()).await;
-        let status = report.map_err(|error| format!("{error}; {OTHER_PORTS}"))?.status;
+        let report = report.map_err(|error| format!("{error}; {OTHER_PORTS}"))?;
+        let is_quorate = report.is_quorate();
+        let status = report.status;
         status.role.ok_or(NOT_SERVING)?;
         let counts = [
             ("znode_count", Some(status.znodes)),
@@ -104,7 +106,8 @@ impl UsagePort {
         let known = |(name, count): (&str, Option<u64>)| {
             Some((name.to_owned(), usize::try_from(count?).ok()?))
         };
-        Ok(counts.into_iter().filter_map(known).collect())
+        let metrics = counts.into_iter().filter_map(known).collect();
+        Ok(ServerUsage { metrics, is_quorate, ..ServerUsage::default() })
     }
 
     async fn list(
@@ -140,7 +143,8 @@ impl UsagePort {
         let mut server = match self {
             UsagePort::Client(endpoints) => endpoints.all().next().expect("it has been polled"),
             UsagePort::Admin(client) => {
-                return fetch_command(client, word).await.map_err(Omission::Failed);
+                let json = fetch_command(client, word.name()).await;
+                return json.map(Response::Json).map_err(Omission::Failed);
             }
         };
         server.time_max = RESPONSE_TIME_MAX;
@@ -154,9 +158,23 @@ impl UsagePort {
     }
 }
 
+async fn basic_usage_from_admin(client: &web::Client) -> Result<ServerUsage, String> {
+    let json = fetch_command(client, Word::Mntr.name()).await?;
+    let is_quorate = json["version"].as_str().is_some_and(|version| version.contains("quorate"));
+    let metrics = parse_metrics(&Response::Json(json));
+    let metrics = metrics.filter(|metrics| metrics.contains_key("znode_count"));
+    let mut usage =
+        ServerUsage { metrics: metrics.ok_or(NOT_SERVING)?, is_quorate, ..ServerUsage::default() };
+    // The caller reports it if the flags stay unknown.
+    if !is_quorate && let Ok(properties) = fetch_command(client, "system_properties").await {
+        usage.jvm_flags = parse_properties(&properties);
+    }
+    Ok(usage)
+}
+
 /// The admin server accepts each four-letter word as the name of a command.
-async fn fetch_command(client: &web::Client, word: Word) -> Result<Response, String> {
-    let request = Request::get(format!("/{}", word.name())).body(String::new());
+async fn fetch_command(client: &web::Client, name: &str) -> Result<Value, String> {
+    let request = Request::get(format!("/{name}")).body(String::new());
     let response = client.fetch(request.expect("the path is valid"), RESPONSE_TIME_MAX).await;
     let response = response.map_err(|error| error.to_string())?;
     match (response.status(), serde_json::from_slice::<Value>(response.body())) {
@@ -166,7 +184,7 @@ async fn fetch_command(client: &web::Client, word: Word) -> Result<Response, Str
         (_, Ok(json)) if json["error"].is_string() => {
             Err(escape_unprintable(&json["error"].to_string()).to_string())
         }
-        (StatusCode::OK, Ok(json)) => Ok(Response::Json(json)),
+        (StatusCode::OK, Ok(json)) => Ok(json),
         (status, _) => Err(format!("the response ({status}) is not that of an admin command")),
     }
 }
@@ -182,6 +200,11 @@ fn parse_metrics(response: &Response) -> Option<BTreeMap<String, usize>> {
             fields.filter_map(|(name, value)| Some((name.clone(), number(value)?))).collect()
         }
     })
+}
+
+fn parse_properties(json: &Value) -> Option<Vec<String>> {
+    let flag = |(name, value): (&String, &Value)| Some(format!("-D{name}={}", value.as_str()?));
+    Some(json.as_object()?.iter().filter_map(flag).collect())
 }
 
 fn parse_connections(response: &Response) -> Option<BTreeMap<String, usize>> {

@@ -2,9 +2,11 @@
 //! whether the data and the clients fit the server's limits. It listens on no port, takes no lock
 //! and writes nothing, so it can be used while the server is running.
 //!
-//! Only the settings go to stdout, and the limits never change the exit code.
+//! Only the settings go to stdout, and neither limits nor mismatches change the exit code.
 
 mod capacity;
+mod jvm_flags;
+mod mismatches;
 mod ports;
 mod watches;
 mod workload;
@@ -26,7 +28,10 @@ pub(crate) fn run(arguments: &Arguments, loaded: &LoadedConfig) -> ExitCode {
     // The result of the check is reported even if stdout has been closed.
     let _ = print_settings(&loaded.effective);
     loaded.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-    capacity::report(config, &Workload::collect(config, running.as_ref()));
+    let workload = Workload::collect(config, running.as_ref());
+    capacity::report(config, &workload);
+    let mismatches = mismatches::find(arguments, loaded, &workload);
+    mismatches.iter().for_each(|mismatch| tracing::warn!("{mismatch}"));
     let of_server = server::check_startup(config).into_iter();
     let of_server = of_server.map(|error| (error.exit_code(), error.to_string()));
     let of_http = crate::admin::check_certs_and_tokens(config).into_iter();
@@ -34,7 +39,11 @@ pub(crate) fn run(arguments: &Arguments, loaded: &LoadedConfig) -> ExitCode {
     let errors = of_server.chain(others.map(|text| (BAD_CONFIG, text)));
     let codes: Vec<ExitCode> = errors.map(|(code, text)| fail(code, &text)).collect();
     codes.first().copied().unwrap_or_else(|| {
-        tracing::info!("the configuration is valid");
+        if mismatches.is_empty() {
+            tracing::info!("the configuration is valid");
+        } else {
+            tracing::warn!("a server would start, but not with the settings that its clients need");
+        }
         ExitCode::SUCCESS
     })
 }

@@ -12,6 +12,11 @@ use std::path::{Component, Path, PathBuf};
 
 /// Reads all sources. The file overrides JVM flags, and the command line overrides both.
 pub(crate) fn load(arguments: &Arguments) -> Result<LoadedConfig, String> {
+    load_with_flags(arguments, "")
+}
+
+/// Like [`load`], with further JVM flags, which override those of the environment.
+pub(crate) fn load_with_flags(arguments: &Arguments, flags: &str) -> Result<LoadedConfig, String> {
     let config_dir = arguments.config_dir.as_deref();
     let mut sources = match arguments.positional.as_slice() {
         [] => collect_jvm_flags(None, config_dir),
@@ -44,6 +49,7 @@ pub(crate) fn load(arguments: &Arguments) -> Result<LoadedConfig, String> {
     if let Some(id) = arguments.id {
         sources = sources.my_id(id);
     }
+    sources = sources.flags(flags);
     let skipped_commands = sources.skipped_commands().to_vec();
     let mut loaded =
         resolve_config(sources).map_err(|text| with_warnings(text, &skipped_commands))?;

@@ -37,8 +37,8 @@ pub(crate) struct Arguments {
     /// fits in memory, and exit
     #[arg(long)]
     pub(crate) check: bool,
-    /// With --check: also check the watches and connections of this running ZooKeeper or Quorate
-    /// server, through its client port or its admin server
+    /// With --check: also check the watches, connections and JVM flags of this running ZooKeeper or
+    /// Quorate server, through its client port or its admin server
     #[arg(long, value_name = "HOST:PORT | URL", requires = "check")]
     pub(crate) running: Option<String>,
     /// ZooKeeper client properties file, for TLS to the server in --running

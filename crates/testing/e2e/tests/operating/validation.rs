@@ -5,8 +5,9 @@ use crate::security::http_access::{is_refused, run, secrets};
 use anyhow::{Context, Result, bail, ensure};
 use e2e::ensemble::Ensemble;
 use e2e::faults::long_timeout_config;
-use e2e::servers::{ServerKind, quorate_command};
+use e2e::servers::{Config, Server, ServerKind, quorate_command, reference_kind};
 use std::fs;
+use std::path::Path;
 use storage::StdDisk;
 use storage::journal::list_segments;
 
@@ -126,6 +127,9 @@ fn verify_tells_sound_data_from_damaged_data(kind: &ServerKind) -> Result<()> {
     fs::create_dir_all(data.join(&logs))?;
     fs::rename(&segment, &moved)?;
     expect(".", "no journal")?;
+    expect(".", "\nunknown\n")?;
+    fs::create_dir(data.join("empty"))?;
+    expect(". --log-dir empty", &format!("BAD  empty/{engine}/version-2: no journal"))?;
     expect(". --log-dir log", "\ngood\n")?;
     let mut bytes = fs::read(&moved)?;
     let at = bytes.windows(9).position(|part| part == b"/marker-3").context("an entry")?;
@@ -135,3 +139,28 @@ fn verify_tells_sound_data_from_damaged_data(kind: &ServerKind) -> Result<()> {
 }
 
 on_each_engine!(verify_tells_sound_data_from_damaged_data);
+
+#[test]
+#[ignore = "needs ZooKeeper"]
+fn a_check_compares_the_jvm_flags_of_a_running_zookeeper() -> Result<()> {
+    let properties = vec!["jute.maxbuffer=4000000".to_owned()];
+    let server = Server::start(reference_kind(), Config { properties, ..Config::default() })?;
+    let file = server.data_directory().with_file_name("zoo.cfg");
+    let check = |file: &Path, flags: &str| -> Result<String> {
+        let mut check = quorate_command("serve")?;
+        check.args(["--check", "--running", &server.address().to_string()]).arg(file);
+        Ok(String::from_utf8(check.env("SERVER_JVMFLAGS", flags).output()?.stderr)?)
+    };
+    let log = check(&file, "")?;
+    ensure!(
+        log.contains("flags give jute.maxbuffer=4000000") && !log.contains("is valid"),
+        "{log}"
+    );
+    let log = check(&file, "-Djute.maxbuffer=4000000")?;
+    ensure!(log.contains("is valid") && !log.contains("JVM flags"), "{log}");
+    let copy = file.with_file_name("copy.cfg");
+    fs::copy(&file, &copy)?;
+    let log = check(&copy, "")?;
+    ensure!(log.contains("not checked: ZooKeeper's JVM flags"), "{log}");
+    Ok(())
+}

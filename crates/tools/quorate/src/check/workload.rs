@@ -80,7 +80,8 @@ impl<'a> RunningServer<'a> {
             *data = reported.map(|size| DataSize { ephemerals: ephemerals.collect(), ..size });
             match data {
                 Some(size) => tracing::info!(
-                    "data: {}, from the running server's metrics; ACLs are not checked",
+                    "data: {}, from the running server's metrics; ACLs and the largest znode are \
+                     not checked",
                     describe(size)
                 ),
                 None => tracing::warn!("the tree and the ephemeral znodes are not checked"),

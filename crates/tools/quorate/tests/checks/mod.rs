@@ -250,6 +250,27 @@ fn each_limit_that_the_workload_exceeds_is_named() {
 }
 
 #[test]
+fn data_that_needs_other_settings_is_not_called_valid() {
+    let provider = "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider";
+    let fixture = Fixture::start(None, &format!("jute.maxbuffer=200000\n{provider}"));
+    let client = fixture.runtime.block_on(fixture.connect());
+    fixture.runtime.block_on(async {
+        client.create("/large", vec![0; 150_000]).await.unwrap();
+        let acl = [Acl::open(), vec![Acl { perms: 31, id: AuthId::new("sasl", "alice") }]];
+        client.set_acl("/large", acl.concat(), None).await.unwrap();
+    });
+    let mut check = command(&["serve", "--check", "zoo.cfg", "--set", "jute.maxbuffer=150025"]);
+    let log = String::from_utf8(check.current_dir(&fixture.dir).output().unwrap().stderr).unwrap();
+    assert_line(&log, &["WARN", "could not be written again", "at least 150026"]);
+    assert_line(&log, &["WARN", "the scheme sasl", "java.security.auth.login.config"]);
+    assert!(!log.contains("is valid"), "{log}");
+
+    fixture.check("--set jute.maxbuffer=150026 --set skipACL=yes");
+    fixture.runtime.block_on(async { client.delete("/large", None).await.unwrap() });
+    fixture.check("--set jute.maxbuffer=100000");
+}
+
+#[test]
 fn advised_memory_suffices_and_the_files_stay_unchanged() {
     let mut fixture = Fixture::start(None, "");
     let _clients = fixture.fill();

@@ -21,6 +21,10 @@ pub struct DataSize {
     pub path_bytes: usize,
     /// The encoded size of the largest ACL, in bytes.
     pub largest_acl_bytes: usize,
+    /// The largest sum of a znode's path and value, in bytes.
+    pub largest_znode_bytes: usize,
+    /// The schemes that the znodes' ACLs use.
+    pub acl_schemes: BTreeSet<String>,
     /// The ephemeral znodes of each session that has any.
     pub ephemerals: BTreeMap<SessionId, EphemeralUsage>,
 }
@@ -80,6 +84,8 @@ pub(super) struct Totals {
     acls: Vec<AclSize>,
     /// Positions in `acls`, by a hash of the ACL.
     acl_indexes: BTreeMap<u64, u32>,
+    /// The positions in `acls` of the ACLs that use each scheme.
+    acls_by_scheme: BTreeMap<String, Vec<u32>>,
 }
 
 #[derive(Debug, Default)]
@@ -87,6 +93,7 @@ struct ZnodeSums {
     count: usize,
     path_bytes: usize,
     size: usize,
+    largest_bytes: usize,
     acls: BTreeSet<u32>,
 }
 
@@ -142,10 +149,17 @@ impl Totals {
             (perms, &id.scheme, &id.id).hash(&mut hasher);
             encoded_bytes += Acl::entry_size(&id.scheme, &id.id);
         }
-        Some(*self.acl_indexes.entry(hasher.finish()).or_insert_with(|| {
-            self.acls.push(AclSize { entries: acl.len(), encoded_bytes });
-            self.acls.len() as u32 - 1
-        }))
+        let hash = hasher.finish();
+        if let Some(index) = self.acl_indexes.get(&hash) {
+            return Some(*index);
+        }
+        let index = self.acls.len() as u32;
+        self.acls.push(AclSize { entries: acl.len(), encoded_bytes });
+        self.acl_indexes.insert(hash, index);
+        for scheme in BTreeSet::from_iter(acl.iter().map(|entry| &entry.id.scheme)) {
+            self.acls_by_scheme.entry(scheme.to_string()).or_default().push(index);
+        }
+        Some(index)
     }
 
     pub(super) fn add(&mut self, znode: &Znode) {
@@ -156,6 +170,8 @@ impl Totals {
         sums.count += 1;
         sums.path_bytes += znode.path_bytes as usize;
         sums.size += znode.path_size as usize + znode.data_bytes as usize;
+        let bytes = znode.path_bytes as usize + znode.data_bytes as usize;
+        sums.largest_bytes = sums.largest_bytes.max(bytes);
         sums.acls.extend(znode.acl);
     }
 
@@ -178,6 +194,7 @@ impl Totals {
             total.count += sums.count;
             total.path_bytes += sums.path_bytes;
             total.size += sums.size;
+            total.largest_bytes = total.largest_bytes.max(sums.largest_bytes);
             total.acls.extend(sums.acls);
         }
         let mut size = DataSize::from_metrics(total.count + 1, total.size, self.sessions.len());
@@ -185,6 +202,12 @@ impl Totals {
             size.tree_bytes += acl_memory(acl.entries, acl.encoded_bytes);
             size.largest_acl_bytes = size.largest_acl_bytes.max(acl.encoded_bytes);
         }
+        for (scheme, acls) in self.acls_by_scheme {
+            if acls.iter().any(|index| total.acls.contains(index)) {
+                size.acl_schemes.insert(scheme);
+            }
+        }
+        size.largest_znode_bytes = total.largest_bytes;
         DataSize { path_bytes: total.path_bytes, ephemerals, ..size }
     }
 }
