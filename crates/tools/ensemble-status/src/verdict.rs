@@ -64,7 +64,7 @@ impl HealthAssessment {
     }
 
     fn overview(&self, state: &MonitorState, now: u64) -> Overview {
-        let members = self.member_rows(state);
+        let mut members = self.member_rows(state);
         let mut problems = self.conflicts.clone();
         problems.extend(shared_ids::shared_id_messages(state));
         let transfers = transfer_messages(state);
@@ -89,6 +89,12 @@ impl HealthAssessment {
         problems.extend(state.members.iter().filter_map(multicast_warning));
         problems.extend(transfers.into_values());
         let (health, summary) = summarize_health(&members, &self.roster, &problems);
+        if health == Health::Unknown {
+            for member in members.iter_mut().filter(|it| it.may_restart.is_some()) {
+                member.may_restart = None;
+                member.restart_advice = format!("{summary}.");
+            }
+        }
         let elections = state.elections.values().rev().cloned().collect();
         let mut hints = operator_hints(state, &self.roster);
         hints.extend(self.next_step(state, health));
@@ -101,15 +107,22 @@ impl HealthAssessment {
         let mut rows = Vec::new();
         for (index, polled) in state.members.iter().enumerate() {
             let mut row = member_row(polled);
-            // A guessed id is good enough for the advice, but is not shown.
             row.id = addresses.certain_id(index).map(|id| id.to_string());
-            rows.push(self.with_stop_advice(row, addresses.ids[index]));
+            let mut row = self.with_stop_advice(row, addresses.ids[index]);
+            // A guessed id is good enough for a no. A yes could count one server twice.
+            if row.id.is_none() && row.may_restart == Some(true) {
+                row.may_restart = None;
+                "Several addresses have not reported their ids."
+                    .clone_into(&mut row.restart_advice);
+            }
+            rows.push(row);
         }
         for &id in &addresses.unlisted {
-            let detail = if self.roster.in_sync.contains(&id) {
-                "The leader reports it as in sync"
-            } else {
-                "The leader does not report it as in sync"
+            let detail = match self.roster.is_in_sync(Role::NotPolled, Some(id)) {
+                Some(true) => "The leader reports it as in sync",
+                Some(false) if !self.roster.is_voter(id) => "It is an observer",
+                Some(false) => "The leader does not report it as in sync",
+                None => "It is unknown whether it is in sync",
             };
             let row = Member {
                 id: Some(id.to_string()),
@@ -235,13 +248,23 @@ fn summarize_health(
         let text = "Serving: the ensemble has a quorum, but its leader was not asked";
         return (Health::Degraded, text.to_owned());
     }
+    let unknown = status.unreported.len();
+    if unknown > 0 && problems.is_empty() && status.in_sync.len() + unknown >= status.voter_count()
+    {
+        let text = "Serving: the ensemble has a quorum, but not all of its voters were asked";
+        return (Health::Degraded, text.to_owned());
+    }
     let state = if is_standalone {
         "a standalone server".to_owned()
     } else if status.voter_count() == 0 {
         let serving = count_roles(members, &[Role::Leader, Role::Follower, Role::Observer]);
         format!("{serving} members serve")
     } else {
-        format!("{} of {} voters are in sync", status.in_sync.len(), status.voter_count())
+        let (in_sync, all) = (status.in_sync.len(), status.voter_count());
+        match unknown {
+            0 => format!("{in_sync} of {all} voters are in sync"),
+            _ => format!("{in_sync} of {all} voters are in sync, and {unknown} not asked"),
+        }
     };
     if problems.is_empty() && status.in_sync.len() >= status.voter_count() {
         (Health::Healthy, format!("Healthy: {state}"))

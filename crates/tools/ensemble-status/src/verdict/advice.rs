@@ -54,6 +54,9 @@ impl HealthAssessment {
             Some(false) if role == Role::NotPolled => {
                 StopAdvice::unknown("The quorum may depend on it, but it is missing from --server.")
             }
+            Some(false) if roster.is_quorum(&(&ready | &roster.unreported)) == Some(true) => {
+                StopAdvice::unknown("The quorum depends on voters that are missing from --server.")
+            }
             Some(false) => {
                 let missing = self.describe_missing_voters(id);
                 StopAdvice::no(format!("{remain}, which is not a quorum.{missing}"))

@@ -16,6 +16,8 @@ pub(super) struct QuorumStatus {
     pub(super) in_sync: BTreeSet<i64>,
     /// The same, and the followers that are voters only in other members' configurations.
     pub(super) caught_up: BTreeSet<i64>,
+    /// The voters that were not polled, and on which no leader has reported.
+    pub(super) unreported: BTreeSet<i64>,
     /// The members that have responded, or that the leader reports as in sync.
     pub(super) running: BTreeSet<i64>,
     pub(super) has_leader: bool,
@@ -52,8 +54,10 @@ impl QuorumStatus {
         running.extend(responding.iter().map(|member| member.id));
 
         let mut in_sync = BTreeSet::new();
+        let mut unreported = BTreeSet::new();
         let mut rivals = Vec::new();
         if let Some(membership) = &membership {
+            unreported = unreported_voters(membership, &addresses, leader);
             in_sync.extend(caught_up.iter().filter(|id| membership.is_voter(**id)));
             rivals = rival_memberships(membership, &responding, &in_sync);
         }
@@ -68,6 +72,7 @@ impl QuorumStatus {
             addresses,
             in_sync,
             caught_up,
+            unreported,
             running,
             has_leader: state.members.iter().any(has_leader),
             is_split,
@@ -94,6 +99,20 @@ impl QuorumStatus {
 
     pub(super) fn is_voter(&self, id: i64) -> bool {
         self.membership.as_ref().is_some_and(|membership| membership.is_voter(id))
+    }
+
+    /// Whether the member with this role and id is in sync; `None` if that is unknown. The id may be
+    /// a guess.
+    pub(super) fn is_in_sync(&self, role: Role, id: Option<i64>) -> Option<bool> {
+        let may_be_in_sync = matches!(role, Role::Leader | Role::Follower | Role::NotPolled);
+        if !may_be_in_sync {
+            return Some(false);
+        }
+        let id = id?;
+        if self.membership.is_none() || self.unreported.contains(&id) {
+            return None;
+        }
+        Some(self.in_sync.contains(&id))
     }
 
     /// The number of voters; 0 if it is unknown.
@@ -181,6 +200,19 @@ fn responding_members<'a>(
         }
     }
     responding
+}
+
+fn unreported_voters(
+    membership: &Membership,
+    addresses: &AddressIdMapping,
+    leader: Option<&RespondingMember<'_>>,
+) -> BTreeSet<i64> {
+    // With guessed ids, the leader's list does not show which members were not polled.
+    let has_list = leader.is_some_and(|leader| leader.report.status.synced.is_some());
+    if has_list && addresses.are_all_certain() {
+        return BTreeSet::new();
+    }
+    membership.voters().filter(|id| !addresses.ids.contains(&Some(*id))).collect()
 }
 
 /// Only a member that has a leader serves in one of these roles.

@@ -44,7 +44,7 @@ pub struct MemberState {
     /// Why it does not serve or vote, or cannot be reached.
     pub detail: Option<String>,
     /// Whether it is a voter that counts toward a quorum now.
-    pub in_sync: bool,
+    pub in_sync: Option<bool>,
     /// The product and its version.
     pub version: Option<String>,
     /// The engine.
@@ -95,13 +95,15 @@ fn member_state(
         Some(_) => roster.addresses.certain_id(index),
         None => Some(roster.addresses.unlisted[index - state.members.len()]),
     };
+    // The summary counts the members with guessed ids too.
+    let counted_id = if polled.is_some() { roster.addresses.ids[index] } else { id };
     let report = polled.and_then(PolledMember::current_report);
     MemberState {
         id,
         address: row.address,
         state: row.role,
         detail: row.detail,
-        in_sync: id.is_some_and(|id| roster.in_sync.contains(&id)),
+        in_sync: roster.is_in_sync(row.role, counted_id),
         version: row.version,
         engine: row.engine,
         zxid: row.zxid,

@@ -59,6 +59,32 @@ fn check(state: &MonitorState, expected: &Expect) {
     expected.assert_eq(&format!("{};{}", overview.summary, advice.collect::<String>()));
 }
 
+fn in_sync(state: &MonitorState) -> Vec<Option<bool>> {
+    super::EnsembleStatus::of(state, 0).members.iter().map(|member| member.in_sync).collect()
+}
+
+#[test]
+fn members_on_which_no_leader_has_reported_are_not_blamed() {
+    // ZooKeeper's leader does not list its followers.
+    let silent_leader = MemberStatus { synced: None, ..member(1, "leader", 3) };
+    for asked in [member(1, "follower", 3), silent_leader] {
+        let state = polled([Some(asked.clone())]);
+        let overview = super::overview(&state, 0);
+        assert!(overview.summary.starts_with("Serving: "), "{}", overview.summary);
+        assert_eq!(
+            overview.members[1].detail.as_deref(),
+            Some("It is unknown whether it is in sync")
+        );
+        assert_eq!(in_sync(&state), [Some(true), None, None]);
+
+        let alarms = vec![Alarm { name: "memory".to_owned(), message: String::new() }];
+        let state = polled([Some(MemberStatus { alarms, ..asked })]);
+        check(&state, &expect!["Degraded: 1 of 3 voters are in sync, and 2 not asked; ? ? ?"]);
+    }
+    let leader = MemberStatus { synced: Some(vec![2]), ..member(1, "leader", 3) };
+    assert_eq!(in_sync(&polled([Some(leader)])), [Some(true), Some(true), Some(false)]);
+}
+
 #[test]
 fn an_outage_is_that_of_the_ensemble_and_not_of_an_absent_member() {
     let reporter = |id, at, unavailable_ms| {
@@ -220,11 +246,11 @@ fn members_that_are_not_polled_count_only_if_the_leader_confirms_them() {
     );
     check(
         &polled([Some(member(1, "follower", 3))]),
-        &expect!["Serving: the ensemble has a quorum, but its leader was not asked; no ? ?"],
+        &expect!["Serving: the ensemble has a quorum, but its leader was not asked; ? ? ?"],
     );
     check(
         &polled([Some(member(1, "", 3))]),
-        &expect!["Unknown: the polled members have no leader; no no no"],
+        &expect!["Unknown: the polled members have no leader; ? ? ?"],
     );
     check(
         &polled([Some(member(1, "", 3)), None, None]),
@@ -239,7 +265,7 @@ fn with_two_leaders_neither_side_is_taken_for_the_ensemble() {
     let state = polled(sides.map(Some));
     check(&state, &expect!["Unknown: several members claim to lead; ? ? ?"]);
     let status = super::EnsembleStatus::of(&state, 0);
-    assert!(status.voters.is_empty() && status.members.iter().all(|member| !member.in_sync));
+    assert!(status.voters.is_empty() && status.members.iter().all(|it| it.in_sync.is_none()));
 }
 
 #[test]
@@ -270,10 +296,19 @@ fn flexible_quorums_and_weights_decide() {
 fn zookeepers_without_ids_are_counted_against_the_configuration() {
     let mut state = polled(["leader", "follower", "follower"].map(anonymous));
     check(&state, &expect!["Healthy: 3 members serve; ? ? ?"]);
+    assert_eq!(in_sync(&state), [None; 3]);
     state.configuration = Some(lines(3).replace("zk", "other"));
-    check(&state, &expect!["Healthy: 3 of 3 voters are in sync; ? yes yes"]);
+    check(&state, &expect!["Healthy: 3 of 3 voters are in sync; ? ? ?"]);
+    assert_eq!(in_sync(&state), [Some(true); 3]);
     state.configuration = Some(lines(5).replace("zk", "other"));
-    check(&state, &expect!["Degraded: 3 of 5 voters are in sync; no no no"]);
+    check(
+        &state,
+        &expect!["Serving: the ensemble has a quorum, but not all of its voters were asked; ? ? ?"],
+    );
+    let mut state = polled([anonymous("leader"), anonymous("follower"), None]);
+    state.configuration = Some(lines(3).replace("zk", "other"));
+    check(&state, &expect!["Degraded: 2 of 3 voters are in sync; no no ?"]);
+    assert_eq!(in_sync(&state), [Some(true), Some(true), Some(false)]);
 }
 
 #[test]
@@ -283,5 +318,5 @@ fn zookeepers_that_are_polled_at_one_host_do_not_all_get_its_id() {
     state.members[1].host = Host { name: "zk1".to_owned(), port: 2182 };
     let ids = super::overview(&state, 0).members.into_iter().map(|it| it.id);
     assert_eq!(Vec::from_iter(ids), [None, None, Some("3".to_owned())]);
-    check(&state, &expect!["Healthy: 3 of 3 voters are in sync; ? yes yes"]);
+    check(&state, &expect!["Healthy: 3 of 3 voters are in sync; ? ? yes"]);
 }

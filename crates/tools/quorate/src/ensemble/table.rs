@@ -26,13 +26,12 @@ pub(super) fn format_status(status: &EnsembleStatus) -> String {
 fn member_row(member: &MemberState) -> Vec<String> {
     let known = |value: &Option<String>| value.clone().unwrap_or_else(|| "-".to_owned());
     let word = |value: bool| if value { "yes" } else { "no" };
-    let is_unknown = member.state == Role::NotPolled && !member.in_sync;
     let is_voter = !matches!(member.state, Role::Observer | Role::Standalone);
     vec![
         known(&member.id.map(|id| id.to_string())),
         known(&member.address),
         member.state.name().replace('_', " "),
-        if is_voter && !is_unknown { word(member.in_sync) } else { "-" }.to_owned(),
+        if is_voter { member.in_sync.map_or("unknown", word) } else { "-" }.to_owned(),
         known(&member.version),
         known(&member.engine),
         known(&member.zxid),

@@ -65,8 +65,11 @@ impl EnsembleStatusClient {
         if matches!(self.ports, StatusPorts::Admin(_)) {
             return Err("A reconfiguration needs the client ports: pass --server.".into());
         }
-        let hosts =
-            status.members.iter().filter(|it| it.in_sync).filter_map(|it| it.address.clone());
+        let hosts = status
+            .members
+            .iter()
+            .filter(|it| it.in_sync == Some(true))
+            .filter_map(|it| it.address.clone());
         let mut builder =
             Client::builder(&Vec::from_iter(hosts).join(",")).properties(&self.properties);
         for (scheme, credentials) in auth_file.map_or(Ok(Vec::new()), commands::read_identities)? {
