@@ -8,6 +8,8 @@ tests:
         values: 1x60 0x60
       - series: up{job="other",instance="z"}
         values: 0x120
+      - series: znode_count{job="quorate",instance="a"}
+        values: 5x120
       - series: quorum_size{job="quorate",instance="a"}
         values: 3x120
       - series: synced_followers{job="quorate",instance="a"}
@@ -57,3 +59,16 @@ tests:
       - expr: count(ALERTS{alertname="QuorateNoLeader", alertstate="firing"})
         eval_time: 115m
         exp_samples: [{labels: "{}", value: 1}]
+  # One ensemble has never had a backup. In the other, the server that has one goes down.
+  - interval: 1m
+    input_series:
+      - series: znode_count{job="quorate-never",instance="a"}
+        values: 5x60
+      - series: znode_count{job="quorate",instance="b"}
+        values: 5x60
+      - series: last_backup_timestamp_seconds{job="quorate",instance="c"}
+        values: -3600x10
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 59m
+        exp_samples: [{labels: '{alertname="QuorateBackupIsOld", job="quorate-never"}', value: 1}]

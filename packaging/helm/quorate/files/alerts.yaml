@@ -66,7 +66,10 @@ groups:
         annotations:
           summary: "A certificate of {{ $labels.instance }}, or its CA, expires within 14 days"
       - alert: QuorateBackupIsOld
-        expr: max by (job) (last_backup_timestamp_seconds{job=~".*quorate.*"}) < time() - 2 * 86400
+        # Only the server that was backed up has the metric, and it may be down.
+        expr: >-
+          count by (job) (znode_count{job=~".*quorate.*"}) unless on (job)
+          last_over_time(last_backup_timestamp_seconds{job=~".*quorate.*"}[2d]) >= time() - 2 * 86400
         labels: {severity: warning}
         annotations:
-          summary: "The last good backup of {{ $labels.job }} is more than two days old"
+          summary: "{{ $labels.job }} has had no good backup in the last two days"
