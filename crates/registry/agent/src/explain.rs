@@ -28,6 +28,9 @@ pub struct InstanceExplanation {
     /// The number of notes on the instance. More than one is a conflict.
     #[serde(default)]
     pub notes: usize,
+    /// Whether the instance's maintenance check only stands for a note that disables it.
+    #[serde(default)]
+    pub has_note_check: bool,
 }
 
 /// The instance counts of one service.
@@ -80,6 +83,7 @@ pub(crate) fn explain_instances(
             standing: availability_name(*availability).to_owned(),
             reasons: causes.into_iter().map(|cause| reason_json(cause, now, wall_ms)).collect(),
             notes: count_notes(registry, &note_subject(instance)),
+            has_note_check: instance.note_check.is_some(),
         }
     });
     explanation.collect()

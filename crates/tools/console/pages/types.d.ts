@@ -446,8 +446,7 @@ export type ImportPreview = {
  */
 znodes: Array<PreviewedZnode>, fingerprint: string, created: number, changed: number, unchanged: number,
 /**
- * The number of existing znodes whose value differs but is kept, because `overwrite` is
- * off.
+ * The number of existing znodes that differ from the file, but are not written.
  */
 kept: number,
 /**
@@ -462,7 +461,12 @@ export type PreviewedZnode = { path: string, action: ImportAction,
 /**
  * Whether it exists as an ephemeral znode. It remains one, and ends with its session.
  */
-isEphemeral: boolean, };
+isEphemeral: boolean,
+/**
+ * Whether it exists with another ACL than the file's, which it keeps; `null` if that is
+ * unknown, as with a hidden digest.
+ */
+hasOtherAcl: boolean | null, };
 
 /**
  * What an import does to a znode.
@@ -474,8 +478,7 @@ export type ImportAction = "overwrite" | "keep" | "create" | "unchanged";
  */
 export type ImportSummary = { created: number, changed: number, unchanged: number,
 /**
- * The number of existing znodes whose value differs but is kept, because `overwrite` is
- * off.
+ * The number of existing znodes that differ from the file, but are not written.
  */
 kept: number,
 /**

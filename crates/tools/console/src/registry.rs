@@ -63,6 +63,9 @@ pub(crate) async fn service_detail(
             for_seconds: it["ForSeconds"].as_u64(),
         };
         let checks = parse_checks(&entry["Checks"]);
+        // An override that disables the instance looks like maintenance, but does not end with it.
+        let is_in_maintenance = why["HasNoteCheck"] != true
+            && checks.iter().any(|it| is_maintenance(it) && it.instance.is_some());
         instances.push(Instance {
             own_agent: own_agents.get(&host).copied(),
             host,
@@ -74,7 +77,7 @@ pub(crate) async fn service_detail(
             is_offered: why["Offered"] == true,
             standing: string_or_empty(&why["Standing"]),
             reasons: array_items(&why["Reasons"]).map(reason).collect(),
-            is_in_maintenance: checks.iter().any(|it| is_maintenance(it) && it.instance.is_some()),
+            is_in_maintenance,
             checks,
             weights: agent_json::parse_weights(&entry["Service"]["Weights"]),
             overrides,

@@ -194,13 +194,16 @@ types! {
         action: ImportAction,
         /// Whether it exists as an ephemeral znode. It remains one, and ends with its session.
         is_ephemeral: bool,
+        /// Whether it exists with another ACL than the file's, which it keeps; `null` if that is
+        /// unknown, as with a hidden digest.
+        has_other_acl: Option<bool>,
     }
 
     /// What an import does to a znode.
     #[derive(Copy, Eq, PartialOrd, Ord, Hash, Serialize)]
     enum ImportAction {
         Overwrite,
-        /// The value differs, but `overwrite` is off.
+        /// Only the ACL differs, or the value differs and `overwrite` is off.
         Keep,
         Create,
         Unchanged,
@@ -212,8 +215,7 @@ types! {
         created: u64,
         changed: u64,
         unchanged: u64,
-        /// The number of existing znodes whose value differs but is kept, because `overwrite` is
-        /// off.
+        /// The number of existing znodes that differ from the file, but are not written.
         kept: u64,
         /// What the operator must know about the result.
         #[serde(skip_serializing_if = "Option::is_none")]

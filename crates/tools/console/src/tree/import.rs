@@ -4,10 +4,11 @@
 //! Both come from [`Plan::new`]. Only the servers know whether they would refuse a write, so the
 //! preview asks them, with multi requests that cannot commit.
 
+mod acl_comparison;
 mod temporary_acls;
 
 use super::export::{ExportFileEntry, SubtreeExportFile, parse_file, read_subtree};
-use super::{estimate_request_bytes, to_client_acl};
+use super::{estimate_request_bytes, to_api_acl, to_client_acl};
 use crate::access::Caller;
 use crate::api::access::{Failure, FailureKind};
 use crate::api::tree::{
@@ -100,14 +101,19 @@ impl Plan {
             let ask = |(below, entry): (String, ExportFileEntry)| {
                 let path =
                     if top == "/" && !below.is_empty() { below } else { top.to_owned() + &below };
-                (client.get_or_null(&path), path, entry)
+                (client.get_or_null(&path), client.acl(&path), path, entry)
             };
-            for (existing, path, entry) in
+            for (existing, acl, path, entry) in
                 Vec::from_iter(entries.by_ref().take(READS_IN_FLIGHT).map(ask))
             {
                 let existing =
                     quorate_client::if_there(existing.await).map_err(failure_at_path(&path))?;
-                plan.add(caller, path, entry, existing, overwrite)?;
+                let acl = quorate_client::if_there(acl.await).map_err(failure_at_path(&path))?;
+                let has_other_acl = match acl {
+                    Some((acl, _)) => acl_comparison::differs(&to_api_acl(acl), &entry.acl),
+                    None => Some(false),
+                };
+                plan.add(caller, path, entry, existing, has_other_acl, overwrite)?;
             }
         }
         // A read-only console sends no multi.
@@ -123,20 +129,29 @@ impl Plan {
         path: String,
         entry: ExportFileEntry,
         existing: Option<(Option<Bytes>, Stat)>,
+        has_other_acl: Option<bool>,
         overwrite: bool,
     ) -> Result<()> {
         let binary = entry.base64.as_deref().map(value::from_base64).transpose()?;
         let data = binary.or(entry.text.map(String::into_bytes)).map(Bytes::from);
         let (action, replaced) = match &existing {
             None => (ImportAction::Create, None),
-            Some((old, _)) if *old == data => (ImportAction::Unchanged, None),
+            Some((old, _)) if *old == data => match has_other_acl {
+                Some(true) => (ImportAction::Keep, None),
+                Some(false) | None => (ImportAction::Unchanged, None),
+            },
             Some((_, stat)) if overwrite => (ImportAction::Overwrite, Some(stat)),
             Some(_) => (ImportAction::Keep, None),
         };
         let is_ephemeral = existing.as_ref().is_some_and(|(_, stat)| stat.ephemeral_owner != 0);
         (&path, action, is_ephemeral, &data, &entry.acl).hash(&mut self.hasher);
         replaced.map(|stat| stat.mzxid).hash(&mut self.hasher);
-        self.znodes.push(PreviewedZnode { path: path.clone(), action, is_ephemeral });
+        self.znodes.push(PreviewedZnode {
+            path: path.clone(),
+            action,
+            is_ephemeral,
+            has_other_acl,
+        });
         self.track_counters(&path, existing.as_ref().map(|(_, stat)| stat));
         let acl = match action {
             ImportAction::Create => to_client_acl(&path, entry.acl)?,

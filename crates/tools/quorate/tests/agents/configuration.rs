@@ -103,6 +103,23 @@ fn validate_takes_the_flags_of_the_start() {
 }
 
 #[test]
+fn the_console_tells_a_disabled_instance_from_one_in_maintenance() {
+    let agent =
+        Agent::started("a", "ui_config { enabled = true }\nservices = [{ name = \"web\" }]");
+    let shows = |text: &str| {
+        let arguments = r#"{"arguments":{"agent":0,"name":"web"}}"#;
+        let response = agent.send("POST /ui/api/service", "", arguments);
+        assert!(response.contains(text) && response.contains(r#""isOffered":false"#), "{response}");
+    };
+    agent.put("quorate/notes?service=web", r#"{"Disabled":true}"#);
+    shows(r#""isInMaintenance":false"#);
+    agent.put("agent/service/maintenance/web?enable=true", "");
+    shows(r#""isInMaintenance":true"#);
+    agent.put("agent/service/maintenance/web?enable=false", "");
+    shows(r#""isInMaintenance":false"#);
+}
+
+#[test]
 fn maintenance_mode_is_taken_over_from_consul_once() {
     let mut agent = Agent::new("a", "services = [{ name = \"web\" }]");
     std::fs::create_dir_all(agent.path("data/checks")).unwrap();

@@ -67,6 +67,29 @@ fn a_preview_names_what_happens_to_each_znode() {
 }
 
 #[test]
+fn a_znode_with_another_acl_is_not_called_equal() {
+    let server = Server::start().unwrap();
+    let console = Console::start(server.address(), &["--allow-writes"]);
+    let with_digest = |id: &str| json!([read_only()[0], acl("digest", id)[0]]);
+    console.run(console.client.create("/a", "same"));
+    let guarded = json!({ "path": "/guarded", "value": text("same"), "acl": with_digest("u:abc") });
+    console.ok("create", guarded);
+    let reordered = json!([{ "scheme": "world", "id": "anyone", "permissions": "awrdc" }]);
+    for (path, value, acl, action, has_other_acl) in [
+        ("/a", "same", reordered, "unchanged", Some(false)),
+        ("/a", "same", read_only(), "keep", Some(true)),
+        ("/a", "new", read_only(), "overwrite", Some(true)),
+        // The server hides the digest from this client.
+        ("/guarded", "same", with_digest("u:abc"), "unchanged", None),
+        ("/guarded", "same", with_digest("other:abc"), "keep", Some(true)),
+    ] {
+        let znodes = json!({ "": { "text": value, "acl": acl } });
+        let row = &console.ok("planImport", request(path, &znodes))["znodes"][0];
+        assert_eq!((&row["action"], &row["hasOtherAcl"]), (&json!(action), &json!(has_other_acl)));
+    }
+}
+
+#[test]
 fn a_preview_fails_if_the_import_would_be_refused() {
     let server = Server::with(&[("enforceQuota", "true")]).unwrap();
     let console = Console::start(server.address(), &["--allow-writes"]);

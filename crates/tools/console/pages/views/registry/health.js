@@ -84,7 +84,11 @@ function MaintenanceDialog({ agent, host, instance, isOn }) {
     ActionDialog,
     { title: label, subject, label, run },
     isOn
-      ? h("p", null, `Clients will get ${affected} again, as far as the checks pass.`)
+      ? h(
+          "p",
+          null,
+          `Clients will get ${affected} again, unless a check or an override prevents it.`,
+        )
       : [
           h("p", null, `Clients will not get ${affected} until the maintenance ends.`),
           h(TextField, { label: "Reason", value: reason, onInput: setReason, hasFocus: true }),

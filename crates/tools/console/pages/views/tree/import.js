@@ -116,20 +116,24 @@ function sourceOf(file) {
 function Preview({ plan: { created, changed, unchanged, kept, znodes, warning } }) {
   const [offset, onChange] = useState(0);
   /** @param {PreviewedZnode} znode */
-  const pathCell = ({ path, isEphemeral }) => [
+  const pathCell = ({ path, isEphemeral, hasOtherAcl }) => [
     nameText(path),
     isEphemeral && note("This znode is ephemeral. It still ends with its session."),
+    hasOtherAcl && note("Its ACL differs from the file's, and stays as it is."),
+    hasOtherAcl === null && note("It is unknown whether its ACL equals the file's."),
   ];
+  /** @param {PreviewedZnode} znode */
+  const actionCell = ({ action, hasOtherAcl }) => {
+    const [label, mood] = ACTIONS[action];
+    const isUncertain = action === "unchanged" && hasOtherAcl === null;
+    return h(Badge, { mood }, isUncertain ? "Same value" : label);
+  };
   const rows = table({
     label: "Preview",
     rows: znodes.slice(offset, offset + PAGE),
     empty: "The file has no znodes.",
     columns: [
-      {
-        title: "Action",
-        class: "tight",
-        cell: ({ action }) => h(Badge, { mood: ACTIONS[action][1] }, ACTIONS[action][0]),
-      },
+      { title: "Action", class: "tight", cell: actionCell },
       { title: "Znode", class: "fills", cell: pathCell },
     ],
   });
