@@ -60,6 +60,28 @@ export const commandTests = [
     },
   },
   {
+    name: "a sandbox plays up to the violation that ends its run, also after another command",
+    async body(reader) {
+      const { page } = reader;
+      const commands = ["1000 commit", "25985 partition 2"];
+      const run = { ...reader.sandbox("3pc-textbook"), commands, until: 1_025_984 };
+      const [{ invariants, controls }] = (await reader.lab.play({ run })).recordings;
+      const { violation } = invariants[0];
+      assert(violation);
+      const showsViolation = async () => {
+        await reader.cursorReaches(violation.at);
+        await page.locator(".chip.violated", { hasText: "atomicity" }).waitFor();
+      };
+      await reader.open(formatLink({ run }));
+      await showsViolation();
+
+      await reader.press("c");
+      await reader.button(controls.find(({ verb }) => verb === "heal")?.label ?? "heal").click();
+      await reader.rerun(() => reader.button(/^Run:/).click());
+      await showsViolation();
+    },
+  },
+  {
     name: "a comparison of two families continues with one system",
     options: { reducedMotion: "reduce" },
     async body(reader) {

@@ -29,8 +29,7 @@ export function usePlayer(timeline, chapters, opening) {
     within(chapters.find(({ end }) => end > time)?.end ?? timeline.end);
   const open = () => {
     const cursor = within(opening.at);
-    const stop =
-      opening.plays === "toLastEvent" ? timeline.stepBefore(timeline.end) : stopAfter(cursor);
+    const stop = opening.plays === "toLastEvent" ? timeline.lastEvent : stopAfter(cursor);
     const plays = opening.plays !== "no" && stop > cursor && !prefersReducedMotion();
     return { opening, cursor, motion: plays ? { stop } : null };
   };

@@ -59,10 +59,13 @@ export class Timeline {
     /** The shortest duration that the axes compress. */
     this.idle = IDLE * unit;
 
-    const steps = [this.start, this.end, ...chapters.map(({ end }) => end)];
+    const steps = [this.start, ...chapters.map(({ end }) => end)];
     /** @type {number[]} */
     const bends = [];
     for (const track of tracks) collectTimes(track, showsRoutine, steps, bends);
+    /** The time of the last event. It equals the end if a violation has ended the run. */
+    this.lastEvent = distinct(steps, this.start, this.end).at(-1) ?? this.start;
+    steps.push(this.end);
     /** The times at which something happens. */
     this.steps = distinct(steps, this.start, this.end);
 
