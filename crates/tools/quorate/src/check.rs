@@ -29,7 +29,7 @@ pub(crate) fn run(arguments: &Arguments, loaded: &LoadedConfig) -> ExitCode {
     let _ = print_settings(&loaded.effective);
     loaded.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     let workload = Workload::collect(config, running.as_ref());
-    capacity::report(config, &workload);
+    let fits = capacity::report(config, &workload);
     let mismatches = mismatches::find(arguments, loaded, &workload);
     mismatches.iter().for_each(|mismatch| tracing::warn!("{mismatch}"));
     let of_server = server::check_startup(config).into_iter();
@@ -39,7 +39,7 @@ pub(crate) fn run(arguments: &Arguments, loaded: &LoadedConfig) -> ExitCode {
     let errors = of_server.chain(others.map(|text| (BAD_CONFIG, text)));
     let codes: Vec<ExitCode> = errors.map(|(code, text)| fail(code, &text)).collect();
     codes.first().copied().unwrap_or_else(|| {
-        if mismatches.is_empty() {
+        if fits && mismatches.is_empty() {
             tracing::info!("the configuration is valid");
         } else {
             tracing::warn!("a server would start, but not with the settings that its clients need");

@@ -27,10 +27,11 @@ struct Limit {
     effect: &'static str,
 }
 
-/// Logs one line for each limit, which is a warning if the workload may not fit.
-pub(super) fn report(config: &Config, workload: &Workload) {
+/// Logs one line for each limit, which is a warning if the workload may not fit. Returns false if
+/// it is known to exceed a limit.
+pub(super) fn report(config: &Config, workload: &Workload) -> bool {
     if workload.data.is_none() && workload.running.is_none() {
-        return;
+        return true;
     }
     let limits = CapacityLimits::of(config);
     let (budget, source) = (size(limits.memory_bytes), limits.memory_source);
@@ -41,12 +42,15 @@ pub(super) fn report(config: &Config, workload: &Workload) {
              container, add --set quorate.memoryBudget=SIZE"
         ),
     }
+    let mut fits = true;
     for (what, estimate, limit) in demands(workload) {
         report_demand(config, &limits, &what, estimate, limit);
+        fits &= estimate.least <= (limit.bytes)(&limits).min(limits.memory_bytes);
     }
     if let Some(usage) = &workload.running {
-        report_connections(config, usage);
+        fits &= report_connections(config, usage);
     }
+    fits
 }
 
 fn demands(Workload { data, running }: &Workload) -> Vec<(String, Estimate, &'static Limit)> {
@@ -137,12 +141,13 @@ fn smallest_budget(config: &Config, suffices: impl Fn(&CapacityLimits) -> bool) 
     Some(high)
 }
 
-fn report_connections(config: &Config, usage: &ServerUsage) {
+/// Returns whether the connections fit.
+fn report_connections(config: &Config, usage: &ServerUsage) -> bool {
     // The running server's limit on open files is that of the place where its successor will run.
     let files = usage.metrics.get("max_file_descriptor_count").map(|files| *files as u64);
     let of_files = server::connections_for_files(files).map(|max| (max, "the open file limit"));
     let configured = config.limits.connections.map(|max| (max, "maxCnxns"));
-    report_count(
+    let mut fits = report_count(
         "connections",
         connection_count(usage),
         of_files.into_iter().chain(configured).min(),
@@ -150,13 +155,16 @@ fn report_connections(config: &Config, usage: &ServerUsage) {
     let addresses = usage.connections.iter().flatten();
     if let Some((address, count)) = addresses.max_by_key(|(_, count)| **count) {
         let limit = config.limits.connections_per_address.map(|max| (max, "maxClientCnxns"));
-        report_count(&format!("connections from {address}"), *count, limit);
+        fits &= report_count(&format!("connections from {address}"), *count, limit);
     }
+    fits
 }
 
-fn report_count(what: &str, count: usize, limit: Option<(u32, &str)>) {
+/// Returns whether the count is within the limit.
+fn report_count(what: &str, count: usize, limit: Option<(u32, &str)>) -> bool {
     let Some((max, name)) = limit else {
-        return tracing::info!("{what}: {count}, without a limit");
+        tracing::info!("{what}: {count}, without a limit");
+        return true;
     };
     let line = format!("{what}: {count} of {max} ({name})");
     if count > max as usize {
@@ -166,6 +174,7 @@ fn report_count(what: &str, count: usize, limit: Option<(u32, &str)>) {
     } else {
         tracing::info!("{line}");
     }
+    count <= max as usize
 }
 
 /// The metric may include the connection that asked for it, so the list is preferred.

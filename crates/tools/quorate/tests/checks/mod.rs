@@ -58,7 +58,9 @@ impl Fixture {
         let output =
             check.args(arguments.split_whitespace()).current_dir(&self.dir).output().unwrap();
         let log = String::from_utf8(output.stderr).unwrap();
-        assert!(output.status.success() && log.ends_with("the configuration is valid\n"), "{log}");
+        assert!(output.status.success(), "{log}");
+        let is_valid = log.ends_with("the configuration is valid\n");
+        assert_eq!(is_valid, !log.contains("does not fit"), "{log}");
         let listed = String::from_utf8(output.stdout).unwrap();
         assert!(listed.lines().all(|line| line.contains('=') && line.contains(" # ")), "{listed}");
         log
