@@ -128,7 +128,7 @@ impl ReadHandler<'_> {
     }
 
     /// The znode, if it exists and the client may read it.
-    fn find_readable(
+    pub(super) fn find_readable(
         &self,
         path: &str,
         context: &ConnectionContext<'_>,

@@ -1,5 +1,8 @@
 //! setWatches: restores a client's watches after a reconnect, and sends the events that the client
 //! has missed.
+//!
+//! As in ZooKeeper 3.9.6, a client gets no event for a znode that it may not read, and loses that
+//! watch. A deleted znode has no ACL left, so every client gets that event.
 
 use super::reads::{ReadHandler, ServeReadResult, WATCH_WORK};
 use super::{Connection, ConnectionContext};
@@ -21,30 +24,26 @@ impl Connection {
         }
         .map_err(|_| ErrorCode::MarshallingError)?;
         let (seen, tree) = (request.relative_zxid, context.tree);
-        let mut missed = |event, path: &str| {
-            client.charge_work(WATCH_WORK);
-            self.put_watch_event(REPLAYED_EVENT_ZXID, event, path);
-        };
         for path in require_non_null(request.data)?.iter() {
             match tree.find(&path) {
-                None => missed(EventType::NodeDeleted, &path),
+                None => self.replay(EventType::NodeDeleted, &path, client, context),
                 Some(node) if tree.stat(node).mzxid > seen => {
-                    missed(EventType::NodeDataChanged, &path);
+                    self.replay(EventType::NodeDataChanged, &path, client, context);
                 }
                 Some(_) => client.set_watch(&path, WatcherType::Data, context)?,
             }
         }
         for path in require_non_null(request.exist)?.iter() {
             match tree.find(&path) {
-                Some(_) => missed(EventType::NodeCreated, &path),
+                Some(_) => self.replay(EventType::NodeCreated, &path, client, context),
                 None => client.set_watch(&path, WatcherType::Data, context)?,
             }
         }
         for path in require_non_null(request.child)?.iter() {
             match tree.find(&path) {
-                None => missed(EventType::NodeDeleted, &path),
+                None => self.replay(EventType::NodeDeleted, &path, client, context),
                 Some(node) if tree.stat(node).pzxid > seen => {
-                    missed(EventType::NodeChildrenChanged, &path);
+                    self.replay(EventType::NodeChildrenChanged, &path, client, context);
                 }
                 Some(_) => client.set_watch(&path, WatcherType::Children, context)?,
             }
@@ -56,6 +55,20 @@ impl Connection {
             client.set_watch(&path, WatcherType::PersistentRecursive, context)?;
         }
         Ok(())
+    }
+
+    /// Sends an event that the client has missed, unless the znode's ACL hides it.
+    fn replay(
+        &mut self,
+        event: EventType,
+        path: &str,
+        client: &ReadHandler<'_>,
+        context: &ConnectionContext<'_>,
+    ) {
+        client.charge_work(WATCH_WORK);
+        if !matches!(client.find_readable(path, context), Err(ErrorCode::NoAuth)) {
+            self.put_watch_event(REPLAYED_EVENT_ZXID, event, path);
+        }
     }
 }
 

@@ -28,6 +28,33 @@ fn certificate_subject_matches_its_x509_acl() {
 }
 
 #[test]
+fn set_watches_replays_events_only_to_clients_that_may_read() {
+    for (op, empty_lists) in [(OpCode::SetWatches, 0), (OpCode::SetWatches2, 2)] {
+        let mut fixture = Fixture::new();
+        let (owner, other) = (fixture.session(), fixture.session());
+        fixture.send(owner, auth("digest", b"owner:secret"));
+        let acl = [Acl { perms: perms::ALL, id: AuthId::new("auth", "") }];
+        fixture.send(owner, request(1, OpCode::Create, create_with("/x", b"", 0, &acl)));
+        fixture.deliver_all();
+        fixture.got(owner);
+        let watches = |out: &mut Vec<u8>| {
+            jute::Writer::new(out).long(0).int(2).string("/x").string("/gone");
+            jute::Writer::new(out).int(1).string("/x").int(1).string("/x");
+            for _ in 0..empty_lists {
+                jute::put_int(out, 0);
+            }
+        };
+        let all = [(3, "/x"), (2, "/gone"), (1, "/x"), (4, "/x")].map(|it| (it.0, it.1.to_owned()));
+        for (client, expected) in [(owner, &all[..]), (other, &all[1..2])] {
+            fixture.send(client, request(-8, op, watches));
+            let events: Vec<_> = fixture.got(client).iter().filter_map(|it| it.event()).collect();
+            assert_eq!(events, expected, "{op:?}");
+        }
+        assert!(fixture.watches.is_empty());
+    }
+}
+
+#[test]
 fn a_client_of_another_ensemble_is_cut_off_without_an_answer() {
     let names = ["east".to_owned()];
     let mut fixture = Fixture::with(|config| config.auth.ensemble = Some(names.into()));

@@ -91,10 +91,11 @@ impl Model {
     }
 
     /// Applies a setWatches request. If the client has missed a change, the watch fires instead of
-    /// being set again. Returns the kind and path of each event that fires, in order.
+    /// being set again. Returns the kind and path of each event that the client gets, in order.
     pub(crate) fn set_watches(
         &self,
         lists: &SetWatchesLists,
+        who: ReaderIdentity<'_>,
         watches: &mut ConnectionWatches,
     ) -> Vec<(i32, String)> {
         let mut events = Vec::new();
@@ -120,6 +121,7 @@ impl Model {
         }
         lists.persistent.iter().for_each(|path| watches.add_persistent_watch(path, false));
         lists.recursive.iter().for_each(|path| watches.add_persistent_watch(path, true));
+        events.retain(|(_, path)| !matches!(self.readable_node(path, who), Err(NO_AUTH)));
         events
     }
 

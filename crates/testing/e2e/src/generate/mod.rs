@@ -51,6 +51,9 @@ pub struct ProgramGenerator {
     /// writes that it has applied so far, so whether it accepts a pipelined write depends on
     /// timing. To avoid that, in a program with quotas every burst ends with its first write.
     quotas: bool,
+    /// Whether ACLs may deny reads. The references, unlike ZooKeeper 3.9.6, ignore ACLs in
+    /// setWatches, so such a program sets no one-shot watch that way.
+    denies_reads: bool,
     /// For each client, whether it has a connection, and whether it ever had a session.
     clients: Vec<ClientState>,
 }
@@ -71,6 +74,8 @@ const QUOTAS_PERCENT: u64 = 20;
 /// between SIGTERM and SIGKILL. More restarts would be slow: each takes as long as thousands of
 /// requests.
 const RESTART_ONE_IN: u64 = 16;
+/// All clients may read all znodes if the program's seed is a multiple of this number.
+const ALL_READABLE_ONE_IN: u64 = 3;
 
 /// Generates the program for a seed. The same seed and dialect always give the same program.
 #[must_use]
@@ -80,7 +85,10 @@ pub fn program(seed: u64, request_set: CommonRequestSet) -> Program {
     let quotas = rng.percent(QUOTAS_PERCENT);
     let restarts = seed.is_multiple_of(RESTART_ONE_IN);
     let kill = seed.is_multiple_of(2 * RESTART_ONE_IN);
-    let mut generator = ProgramGenerator { rng, dialect: request_set, quotas, clients };
+    let denies_reads =
+        request_set == CommonRequestSet::Since39 && !seed.is_multiple_of(ALL_READABLE_ONE_IN);
+    let mut generator =
+        ProgramGenerator { rng, dialect: request_set, quotas, denies_reads, clients };
     let mut steps = generator.setup_steps();
     let mut count = generator.rng.between(STEP_COUNT_RANGE.0, STEP_COUNT_RANGE.1);
     if quotas {

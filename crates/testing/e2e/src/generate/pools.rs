@@ -229,7 +229,7 @@ impl ProgramGenerator {
     /// events.
     fn draw_acl_entries(&mut self, pool: &[(i32, &str, &str)]) -> Vec<RequestField> {
         let count = self.rng.between(1, 3);
-        let readable = self.dialect == CommonRequestSet::Since38;
+        let readable = !self.denies_reads;
         let mut fields = vec![RequestField::Int(count as i32 + i32::from(readable))];
         if readable {
             fields.extend(acl_entry((1, "world", "anyone")));

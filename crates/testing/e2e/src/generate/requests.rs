@@ -201,7 +201,12 @@ impl ProgramGenerator {
         }];
         let (op, lists) = *self.rng.pick(&[(OpCode::SetWatches, 3), (OpCode::SetWatches2, 5)]);
         for list in 0..lists {
-            let empty = list >= 3 && self.dialect == CommonRequestSet::Since38;
+            let is_one_shot = list < 3;
+            let empty = if is_one_shot {
+                self.denies_reads
+            } else {
+                self.dialect == CommonRequestSet::Since38
+            };
             fields.extend(if empty { vec![RequestField::Int(0)] } else { self.draw_paths() });
         }
         Request::new(op, fields).with_xid(wire::xid::SET_WATCHES)

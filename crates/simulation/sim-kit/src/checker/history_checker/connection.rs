@@ -197,7 +197,7 @@ impl ConnectionChecker<'_> {
         let mut due = Vec::new();
         if let Op::SetWatches(lists) = &asked.op {
             coverage.set_watches += 1;
-            due = model.set_watches(lists, &mut self.watches);
+            due = model.set_watches(lists, who, &mut self.watches);
         }
         let came: Vec<(i32, String)> = frames[..made_up]
             .iter()
