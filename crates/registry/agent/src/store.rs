@@ -11,6 +11,7 @@ use registry::RegistrySnapshot;
 use std::fmt::Display;
 use std::fs::{self, File, TryLockError};
 use std::io;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
@@ -22,7 +23,8 @@ impl DataDir {
     /// Opens the directory, creating it if necessary.
     pub(crate) fn open(directory: &Path) -> io::Result<DataDir> {
         let directory = own_directory(directory);
-        fs::create_dir_all(&directory)?;
+        // The agent leaves the umask alone, because its scripts inherit it.
+        fs::DirBuilder::new().recursive(true).mode(0o770).create(&directory)?;
         Ok(DataDir(directory))
     }
 

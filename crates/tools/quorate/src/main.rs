@@ -43,6 +43,8 @@ mod version;
 mod web_console;
 
 use clap::{Parser, Subcommand};
+use rustix::fs::Mode;
+use rustix::process::umask;
 use scripts::ScriptOutcome;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -112,15 +114,37 @@ enum Command {
 }
 
 fn main() -> ExitCode {
+    // New files may hold data that ACLs protect, so they give other users no access. The group
+    // keeps what the inherited umask allows, for backup jobs.
+    let inherited = umask(Mode::RWXO);
+    umask(inherited | Mode::RWXO);
     let words: Vec<OsString> = std::env::args_os().collect();
-    match scripts::run_if_script(&words) {
+    let command = match scripts::run_if_script(&words) {
         #[cfg(feature = "registry")]
-        None => run(help::parse(&agent::wrap_consul_flags(words)).command),
+        None => help::parse(&agent::wrap_consul_flags(words)).command,
         #[cfg(not(feature = "registry"))]
-        None => run(help::parse(&words).command),
-        Some(ScriptOutcome::RunAs(words)) => run(help::parse(&words).command),
-        Some(ScriptOutcome::Done(code)) => ExitCode::from(code),
+        None => help::parse(&words).command,
+        Some(ScriptOutcome::RunAs(words)) => help::parse(&words).command,
+        Some(ScriptOutcome::Done(code)) => return ExitCode::from(code),
+    };
+    if keeps_umask(&command) {
+        umask(inherited);
     }
+    run(command)
+}
+
+/// Whether the command runs the user's programs, which would inherit a changed umask, or writes
+/// files for all users. Of these, only the agent stores data, and it sets the modes itself.
+fn keeps_umask(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::Lock(_)
+            | Command::Elect(_)
+            | Command::Held(_)
+            | Command::Agent(_)
+            | Command::Container(_)
+            | Command::Man(_)
+    )
 }
 
 fn run(command: Command) -> ExitCode {

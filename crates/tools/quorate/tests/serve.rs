@@ -14,6 +14,7 @@ mod groups;
 #[cfg(feature = "simulator")]
 mod laboratory;
 mod large_trees;
+mod modes;
 mod output;
 mod scripts;
 mod shell;
@@ -56,9 +57,9 @@ fn signal(child: &Child, signal: Signal) {
     kill_process(Pid::from_child(child), signal).unwrap();
 }
 
-/// The client port, if the server has logged that it listens on all addresses.
+/// The client port, if the server has logged it.
 fn port_in(log: &str) -> Option<u16> {
-    let (_, rest) = log.split_once("binding to port /0.0.0.0:")?;
+    let (_, rest) = log.split_once("binding to port /")?.1.split_once(':')?;
     rest.split(|c: char| !c.is_ascii_digit()).next()?.parse().ok()
 }
 

@@ -4,8 +4,9 @@
 use super::ScriptOutcome;
 use super::environment::{ScriptEnvironment, split_config_dir};
 use crate::own_binary;
-use std::fs;
+use std::fs::{self, File};
 use std::io;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::Path;
 
 /// `zkTxnLogToolkit.sh`: prints a log. With `-r` it repairs the checksums in a copy, and with `-c
@@ -41,7 +42,13 @@ fn repair_copy(file: &str, extension: &str, way: &[&str]) -> ScriptOutcome {
         if Path::new(&copy).exists() {
             return Err(io::Error::other("it already exists"));
         }
-        fs::copy(file, &copy)?;
+        // `fs::copy` would copy the mode too, regardless of the umask.
+        let mut original = File::open(file)?;
+        let mode = original.metadata()?.mode();
+        io::copy(
+            &mut original,
+            &mut File::options().write(true).create_new(true).mode(mode).open(&copy)?,
+        )?;
         let mut command = own_binary::command();
         command.args(["inspect", "repair", &copy]).args(way).args(["--backup-to", &backup]);
         let is_done = command.status()?.success();
