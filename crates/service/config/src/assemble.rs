@@ -190,7 +190,7 @@ fn plain_port(settings: &mut ResolvedSettings, from_member: OwnClientAddress) ->
     let (address, port) = match from_member {
         OwnClientAddress::At(client) => (client.address, client.port),
         OwnClientAddress::Unspecified | OwnClientAddress::Invalid => {
-            (settings.text("clientPortAddress"), own_port.unwrap_or(CLIENT_PORT_DEFAULT))
+            (settings.listen_address("clientPortAddress"), own_port.unwrap_or(CLIENT_PORT_DEFAULT))
         }
     };
     let mode = if settings.bool("client.portUnification") { TlsMode::Both } else { TlsMode::Plain };
@@ -203,7 +203,8 @@ fn secure_port(settings: &mut ResolvedSettings) -> Option<ClientListener> {
         let allowed = "an address together with secureClientPort";
         settings.reject_key("secureClientPortAddress", "secureClientPort is not set", allowed);
     }
-    Some(build_listener(settings, TlsMode::Tls, settings.text("secureClientPortAddress"), port?))
+    let address = settings.listen_address("secureClientPortAddress");
+    Some(build_listener(settings, TlsMode::Tls, address, port?))
 }
 
 fn build_listener(

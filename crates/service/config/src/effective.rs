@@ -5,6 +5,7 @@ use crate::model::Config;
 use crate::settings::ResolvedSettings;
 use java_config::tls::Version;
 use std::collections::BTreeMap;
+use wire::quorum::Address;
 
 /// A setting that has an effect.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,11 +43,12 @@ pub(crate) fn list_effective_settings(
     let defaults: BTreeMap<_, _> = unset
         .filter(|key| key.disposition == KeySupport::Honoured)
         .filter_map(|key| {
-            let value = computed_default(key.name, config).or_else(|| match key.fallback {
-                DefaultValue::Is(value) => Some(value.to_owned()),
-                DefaultValue::Derived(how) => Some(format!("({how})")),
-                DefaultValue::Unset | DefaultValue::Required => None,
-            })?;
+            let value =
+                computed_default(key.name, settings, config).or_else(|| match key.fallback {
+                    DefaultValue::Is(value) => Some(value.to_owned()),
+                    DefaultValue::Derived(how) => Some(format!("({how})")),
+                    DefaultValue::Unset | DefaultValue::Required => None,
+                })?;
             Some((key.name.to_owned(), (value, "default".to_owned())))
         })
         .collect();
@@ -56,11 +58,17 @@ pub(crate) fn list_effective_settings(
 }
 
 /// Returns the value of a default that depends on other settings.
-fn computed_default(name: &str, config: &Config) -> Option<String> {
+fn computed_default(name: &str, settings: &ResolvedSettings, config: &Config) -> Option<String> {
     Some(match name {
         "admin.enableServer" => config.web.admin.is_some().to_string(),
         "clientPort" if config.listen.tls_mode != crate::TlsMode::Tls => {
             config.listen.port.to_string()
+        }
+        "clientPortAddress" if config.listen.tls_mode != crate::TlsMode::Tls => {
+            config.listen.address.as_deref().unwrap_or(Address::ANY_HOST).to_owned()
+        }
+        "admin.serverAddress" | "metricsProvider.httpHost" | "secureClientPortAddress" => {
+            settings.listen_address(name)?
         }
         "dataDir" => config.storage.data_dir.display().to_string(),
         "dataLogDir" => config.storage.data_log_dir.display().to_string(),

@@ -66,7 +66,7 @@ pub struct Config {
 
 impl Default for Config {
     /// The configuration that `quorate serve` uses if it is given no file, flag or option: port
-    /// 2181, data in `./quorate-data`, and otherwise ZooKeeper's defaults.
+    /// 2181 on loopback, data in `./quorate-data`, and otherwise ZooKeeper's defaults.
     fn default() -> Self {
         ConfigSources::new().config().expect("the table's defaults pass every check").config
     }

@@ -83,6 +83,8 @@ pub(crate) struct ResolvedSettings {
     pub(crate) flags: BTreeMap<String, String>,
     /// The names of the flags that a JAAS file refers to.
     pub(crate) used_flags: Vec<String>,
+    /// Whether a port without an address listens on loopback, instead of on all addresses.
+    pub(crate) defaults_to_loopback: bool,
     /// Keys with an invalid value. They count as set, so that they are not also reported as
     /// missing.
     invalid_keys: BTreeSet<String>,
@@ -361,6 +363,14 @@ impl ResolvedSettings {
     /// The setting of a key, if a source has it.
     pub(crate) fn setting(&self, name: &str) -> Option<&ResolvedSetting> {
         self.map.get(name)
+    }
+
+    /// The address of a port, by the key that sets it.
+    pub(crate) fn listen_address(&self, name: &str) -> Option<String> {
+        if self.defaults_to_loopback && self.setting(name).is_none() {
+            return Some("127.0.0.1".to_owned());
+        }
+        self.text(name)
     }
 
     /// The settings that have an effect, under their canonical names.

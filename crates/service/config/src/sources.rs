@@ -2,6 +2,8 @@
 //!
 //! The file overrides JVM flags, as in ZooKeeper, and the command line overrides both. Without a
 //! file, the defaults of `quorate serve` apply. A file must set the data directory and the port.
+//! Ports are on loopback by default, except with a file or with ZooKeeper's positional arguments,
+//! which keep the meaning that they have in ZooKeeper.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -46,6 +48,7 @@ pub struct ConfigSources {
     /// The name of the last file, for errors about missing keys; `None` if no keys are required.
     file_name: Option<Arc<str>>,
     static_file: Option<PathBuf>,
+    has_positional: bool,
     my_id: Option<u64>,
     warnings: Vec<Warning>,
     pub(crate) skipped_commands: Vec<Warning>,
@@ -126,6 +129,7 @@ impl ConfigSources {
             });
             return self;
         }
+        self.has_positional = true;
         let given = arguments.iter().copied().map(Some).chain([None, None]);
         let entries = POSITIONAL_KEYS
             .iter()
@@ -179,6 +183,7 @@ impl ConfigSources {
             [self.flags, self.files, self.command_line].into_iter().flatten().collect();
         let mut settings = ResolvedSettings::from_layers(&layers);
         settings.flags.extend(self.properties);
+        settings.defaults_to_loopback = self.static_file.is_none() && !self.has_positional;
         let outside = ExternalInputs {
             read,
             inspect_directory,

@@ -74,7 +74,8 @@ fn without_any_source_the_defaults_hold() {
     let Config { storage, listen, sessions, limits, auth, words, containers, features, .. } = all;
     assert_eq!(all.ensemble, None);
     assert_eq!(listen.port, 2181);
-    assert_eq!((listen.address, listen.backlog, listen.tcp_keepalive), (None, None, false));
+    assert_eq!(listen.address.as_deref(), Some("127.0.0.1"));
+    assert_eq!((listen.backlog, listen.tcp_keepalive), (None, false));
     assert_eq!(storage.data_dir, Path::new("./quorate-data"));
     assert_eq!(storage.data_log_dir, storage.data_dir);
     assert!(storage.force_sync && storage.digest && storage.snapshot_last_zxid);

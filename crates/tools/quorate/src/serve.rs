@@ -24,7 +24,8 @@ use trace::{AuditRecord, Operation, Outcome};
 
 /// Run a coordination server, which replaces ZooKeeper.
 ///
-/// Without arguments, runs a standalone server on port 2181 that stores its data in ./quorate-data.
+/// Without arguments, runs a standalone server on 127.0.0.1:2181 with its data in ./quorate-data.
+/// To serve other hosts, add --set clientPortAddress=0.0.0.0.
 /// Given an existing zoo.cfg, runs with that configuration and uses its data directory in place.
 #[derive(Clone, Debug, Args)]
 #[command(after_help = AFTER_HELP)]

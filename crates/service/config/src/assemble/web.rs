@@ -45,7 +45,7 @@ fn build_admin_server(settings: &mut ResolvedSettings) -> Option<AdminServerConf
         warn_of_unused_client_auth(settings, "admin.needClientAuth", "admin.forceHttps");
     }
     Some(AdminServerConfig {
-        address: settings.text("admin.serverAddress").unwrap_or_default(),
+        address: settings.listen_address("admin.serverAddress").unwrap_or_default(),
         port: port_setting(settings, "admin.serverPort").unwrap_or_default(),
         command_url: settings.text("admin.commandURL").unwrap_or_default(),
         idle_max: settings.millis_unless_off("admin.idleTimeout").unwrap_or(IDLE_LONGEST),
@@ -75,7 +75,7 @@ fn build_metrics_server(settings: &mut ResolvedSettings) -> Option<MetricsServer
         warn_of_unused_client_auth(settings, key, "metricsProvider.httpsPort");
     }
     Some(MetricsServerConfig {
-        address: settings.text("metricsProvider.httpHost").unwrap_or_default(),
+        address: settings.listen_address("metricsProvider.httpHost").unwrap_or_default(),
         http: http.or(https.is_none().then_some(HTTP_PORT_DEFAULT)),
         https,
         process: settings.bool("metricsProvider.exportJvmInfo"),

@@ -2,7 +2,7 @@
 
 use super::{ClientAddress, agrees_with_port};
 use crate::settings::{RawSetting, ResolvedSettings};
-use wire::quorum::ServerSpec;
+use wire::quorum::{Address, ServerSpec};
 
 /// Sets `secureClientPort` and `secureClientPortAddress` from this server's line. If these keys are
 /// also set explicitly, they must agree with the line.
@@ -23,6 +23,9 @@ pub(super) fn apply_secure_port(
     settings.set_implied(PORT_KEY, &secure.port.to_string(), &line.at);
     if let Some(address) = client.address {
         settings.set_implied(ADDRESS_KEY, &address, &line.at);
+    } else if settings.defaults_to_loopback && settings.setting(ADDRESS_KEY).is_none() {
+        // In a server line, a port without a host means all addresses.
+        settings.set_implied(ADDRESS_KEY, Address::ANY_HOST, &line.at);
     }
 }
 

@@ -240,6 +240,42 @@ fn client_address_must_be_valid_and_needs_a_port() {
 }
 
 #[test]
+fn ports_are_on_loopback_unless_a_source_says_otherwise() {
+    let addresses = |sources: ConfigSources| {
+        let ports = [
+            ("secureClientPort", "2281"),
+            ("ssl.keyStore.location", "/k"),
+            ("ssl.trustStore.location", "/t"),
+            ("admin.enableServer", "true"),
+            ("quorate.jmxExporterNames", "true"),
+        ];
+        let sources = ports.iter().fold(sources, |all, (key, value)| all.option(key, value));
+        let LoadedConfig { config, effective, .. } = sources.config().expect("it is valid");
+        let [plain, secure] = [config.listen, config.tls.listen.expect("it is set")]
+            .map(|port| port.address.unwrap_or_else(|| "0.0.0.0".to_owned()));
+        let admin = config.web.admin.expect("it is set").address;
+        let bound = [plain, secure, admin, config.web.metrics.expect("it is set").address];
+        let listed = KEYS.map(|key| effective.iter().find(|it| it.name == key).expect(key));
+        assert_eq!(listed.map(|it| it.value.clone()), bound, "serve --check");
+        bound
+    };
+    const KEYS: [&str; 4] = [
+        "clientPortAddress",
+        "secureClientPortAddress",
+        "admin.serverAddress",
+        "metricsProvider.httpHost",
+    ];
+    let (none, local, all) = (ConfigSources::new, "127.0.0.1", "0.0.0.0");
+    assert_eq!(addresses(none().option("clientPort", "7")), [local; 4]);
+    assert_eq!(addresses(none().option("server.1", "a:1:2")), [local; 4]);
+    assert_eq!(addresses(none().option("server.1", "a:1:2;2181;2281")), [all, all, local, local]);
+    assert_eq!(addresses(none().option(KEYS[0], all)), [all, local, local, local]);
+    assert_eq!(addresses(KEYS.iter().fold(none(), |it, key| it.option(key, all))), [all; 4]);
+    assert_eq!(addresses(none().positional(&["2181", "data"])), [all; 4]);
+    assert_eq!(addresses(none().file("zoo.cfg", complete("").as_bytes())), [all; 4]);
+}
+
+#[test]
 fn positional_arguments_start_a_server() {
     let start = |arguments: &[&str]| ConfigSources::new().positional(arguments).config();
     let config = start(&["2182", "data"]).expect("two are enough").config;

@@ -113,6 +113,7 @@ fn a_server_without_a_file_works_with_the_commands_that_it_prints() {
     let dir = tempfile::tempdir().unwrap();
     let mut serve = command(&["serve", "--port", "0"]);
     let server = ServerProcess::spawn_until(serve.current_dir(&dir), "console --server");
+    assert!(server.startup.contains("binding to port /127.0.0.1:"), "{}", server.startup);
     assert!(server.startup.contains("loopback clients may also use"), "{}", server.startup);
     let lines: Vec<_> = server.startup.lines().filter(|line| line.starts_with("  ")).collect();
     let shell = |line: &str| {
