@@ -54,7 +54,8 @@ tls:
   clientAuth: ""
   # Whether the plaintext port 2181 also stays open. Null means false, but true with fromBitnami.
   keepPlainPort: null
-  # Any certificate from this CA can join the ensemble, so do not use the clients' CA.
+  # Any certificate from this CA can join the ensemble, so do not use the clients' CA. The
+  # certificate needs the name *.HEADLESS_SERVICE.NAMESPACE.svc.CLUSTER_DOMAIN.
   memberSecret: ""
 
 # The name of a Secret whose key `token` is required on the admin and metrics ports. Without it, the

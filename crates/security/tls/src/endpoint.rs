@@ -15,7 +15,7 @@ use crate::trust::{ClientVerifier, ServerVerifier, TrustStore};
 use java_config::tls::{ClientAuth, Options, Version};
 use rustls::client::Resumption;
 use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::{ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, ResolvesServerCert, WebPkiClientVerifier};
 use rustls::sign::SingleCertAndKey;
@@ -47,6 +47,8 @@ struct ServerConfigParts {
     provider: Arc<CryptoProvider>,
     versions: Vec<&'static SupportedProtocolVersion>,
     identity: Arc<SingleCertAndKey>,
+    /// The first certificate of `identity`.
+    certificate: CertificateDer<'static>,
     /// `None` if client certificates are not requested.
     trust: Option<Arc<TrustStore>>,
     is_mandatory: bool,
@@ -76,6 +78,14 @@ impl Server {
         self.options.client_auth == ClientAuth::Need
     }
 
+    /// Whether the current certificate has the name or address that [`Client::connect_member`]
+    /// requires of `host`. It may block on DNS.
+    #[must_use]
+    pub fn is_valid_for_member(&self, host: &str) -> bool {
+        let side = self.current.get();
+        host_verification::is_valid_for_member(&side.parts.certificate, host, &self.options)
+    }
+
     /// The current configuration for new connections. With this configuration alone, the host names
     /// of clients are not verified, and revocation is not checked online. [`Server::accept`] does
     /// both.
@@ -96,16 +106,34 @@ impl Server {
     {
         let side = self.current.get();
         let config = self.config_for(&side, remote).await?;
-        let mut stream =
-            TlsAcceptor::from(config).accept(stream).await.map_err(unwrap_key_usage_error)?;
-        if let Some(trust) = &side.parts.trust {
-            let shown = stream.get_ref().1.peer_certificates();
-            if let Err(error) =
-                trust.check_online_revocation(shown, CertificatePurpose::Client).await
-            {
-                let _ = stream.shutdown().await; // the connection closes anyway
-                return Err(error);
-            }
+        side.accept(config, stream).await
+    }
+
+    /// Like [`Server::accept`], but the client's certificate may also be for one of `members`, the
+    /// hosts of the ensemble. A member can connect from another address than the one in its line,
+    /// and its address may have no reverse record.
+    ///
+    /// # Errors
+    /// The same as [`Server::accept`], but a wrong name causes no alert.
+    pub async fn accept_member<S>(
+        &self,
+        stream: S,
+        remote: IpAddr,
+        members: &[String],
+    ) -> io::Result<server::TlsStream<S>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let side = self.current.get();
+        let stream = side.accept(Arc::clone(&side.config), stream).await?;
+        if self.options.check_client_name
+            && let Some(trust) = &side.parts.trust
+        {
+            let peer = (stream.get_ref().1.peer_certificates(), CertificatePurpose::Client);
+            let mut hosts = vec![ExpectedHost::at(remote)];
+            hosts.extend(members.iter().map(|host| ExpectedHost::parse(host)));
+            let reverse = if self.options.reverse_lookup { Some(remote) } else { None };
+            trust.verify_member_host(peer, hosts, reverse).await?;
         }
         Ok(stream)
     }
@@ -128,6 +156,30 @@ impl Server {
     }
 }
 
+impl LoadedServerConfig {
+    async fn accept<S>(
+        &self,
+        config: Arc<ServerConfig>,
+        stream: S,
+    ) -> io::Result<server::TlsStream<S>>
+    where
+        S: AsyncRead + AsyncWrite + Unpin,
+    {
+        let mut stream =
+            TlsAcceptor::from(config).accept(stream).await.map_err(unwrap_key_usage_error)?;
+        if let Some(trust) = &self.parts.trust {
+            let shown = stream.get_ref().1.peer_certificates();
+            if let Err(error) =
+                trust.check_online_revocation(shown, CertificatePurpose::Client).await
+            {
+                let _ = stream.shutdown().await; // the connection closes anyway
+                return Err(error);
+            }
+        }
+        Ok(stream)
+    }
+}
+
 impl ServerConfigParts {
     fn read(options: &Options) -> Result<ServerConfigParts, Error> {
         let provider = restricted_provider(options)?;
@@ -142,6 +194,7 @@ impl ServerConfigParts {
         Ok(ServerConfigParts {
             expiry: CertificateExpiry::earliest_in_chain(&identity.cert, trusted),
             versions: enabled_tls_versions(options)?,
+            certificate: identity.cert[0].clone(),
             identity: Arc::new(SingleCertAndKey::from(identity)),
             trust,
             is_mandatory: options.client_auth == ClientAuth::Need,
@@ -252,22 +305,22 @@ impl Client {
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let checks_name = self.options.check_server_name;
         let name = ServerName::try_from(host.trim_matches(['[', ']']).to_owned());
         let name = name.unwrap_or_else(|_| address.into());
-        let known_name = if let ServerName::DnsName(name) = &name {
-            Some(name.as_ref().to_owned())
-        } else if checks_name && self.options.reverse_lookup {
-            host_verification::verified_reverse_name(address).await
-        } else {
-            None
-        };
+        let needs_lookup = self.options.reverse_lookup && !matches!(name, ServerName::DnsName(_));
         let side = self.current.get();
-        let known_as = Some(ExpectedHost { address: Some(address), name: known_name });
-        let verifier = ServerVerifier { trust: Arc::clone(&side.trust), checks_name, known_as };
+        // The name is checked after the handshake, which cannot wait for a reverse lookup.
+        let verifier = ServerVerifier { trust: Arc::clone(&side.trust), checks_name: false };
         let mut config = ClientConfig::clone(&side.config);
         config.dangerous().set_certificate_verifier(Arc::new(verifier));
-        side.connect(Arc::new(config), name, stream).await
+        let stream = side.connect(Arc::new(config), name, stream).await?;
+        if self.options.check_server_name {
+            let peer = (stream.get_ref().1.peer_certificates(), CertificatePurpose::Server);
+            let hosts = vec![ExpectedHost::parse(host), ExpectedHost::at(address)];
+            let reverse = if needs_lookup { Some(address) } else { None };
+            side.trust.verify_member_host(peer, hosts, reverse).await?;
+        }
+        Ok(stream)
     }
 }
 
@@ -300,11 +353,8 @@ fn load_client_config(options: &Options) -> Result<LoadedClientConfig, Error> {
     let provider = restricted_provider(options)?;
     let identity = identity::load_identity(options, &provider)?;
     let trust = TrustStore::read(options, &provider)?;
-    let verifier = ServerVerifier {
-        trust: Arc::clone(&trust),
-        checks_name: options.check_server_name,
-        known_as: None,
-    };
+    let verifier =
+        ServerVerifier { trust: Arc::clone(&trust), checks_name: options.check_server_name };
     let builder = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&enabled_tls_versions(options)?)
         .map_err(|error| Error::Settings(error.to_string()))?

@@ -5,6 +5,7 @@
 //! matches part of a single label.
 
 use crate::identity::parse_certificate;
+use java_config::tls::Options;
 use rustls::CertificateError;
 use std::net::{IpAddr, ToSocketAddrs};
 use x509_parser::prelude::{GeneralName, X509Certificate};
@@ -19,6 +20,18 @@ pub(crate) struct ExpectedHost {
 }
 
 impl ExpectedHost {
+    /// The host with this name, or with this address in text form.
+    pub(crate) fn parse(host: &str) -> ExpectedHost {
+        match host.trim_matches(['[', ']']).parse() {
+            Ok(address) => ExpectedHost::at(address),
+            Err(_) => ExpectedHost { address: None, name: Some(host.to_owned()) },
+        }
+    }
+
+    pub(crate) fn at(address: IpAddr) -> ExpectedHost {
+        ExpectedHost { address: Some(address), name: None }
+    }
+
     /// Checks that an already trusted certificate belongs to this host.
     pub(crate) fn verify_certificate(&self, certificate: &[u8]) -> Result<(), CertificateError> {
         let certificate = parse_certificate(certificate).ok_or(CertificateError::BadEncoding)?;
@@ -59,8 +72,27 @@ pub fn require_peer_name(connection: &rustls::CommonState, name: &str) -> std::i
 
 /// The reverse DNS name of an address, if that name resolves back to the address.
 pub(crate) async fn verified_reverse_name(address: IpAddr) -> Option<String> {
-    let look_up = move || confirm_name(dns_lookup::lookup_addr(&address).ok()?, address);
-    tokio::task::spawn_blocking(look_up).await.ok()?
+    tokio::task::spawn_blocking(move || look_up_reverse_name(address)).await.ok()?
+}
+
+fn look_up_reverse_name(address: IpAddr) -> Option<String> {
+    confirm_name(dns_lookup::lookup_addr(&address).ok()?, address)
+}
+
+/// Whether a member that dials `host` would accept the names in this certificate. It may block on
+/// DNS, unless the certificate has `host` itself.
+pub(crate) fn is_valid_for_member(certificate: &[u8], host: &str, options: &Options) -> bool {
+    let is_valid = |host: ExpectedHost| host.verify_certificate(certificate).is_ok();
+    let expected = ExpectedHost::parse(host);
+    if is_valid(expected.clone()) {
+        return true;
+    }
+    let Some(address) = expected.address else {
+        let mut found = (host, 0).to_socket_addrs().into_iter().flatten();
+        return found.any(|found| is_valid(ExpectedHost::at(found.ip())));
+    };
+    options.reverse_lookup
+        && is_valid(ExpectedHost { address: None, name: look_up_reverse_name(address) })
 }
 
 /// Returns `name` if it resolves to `address`. The owner of an address controls its reverse record,

@@ -7,7 +7,7 @@
 
 use crate::chain_link::ChainLink;
 use crate::error::Error;
-use crate::host_verification::ExpectedHost;
+use crate::host_verification::{ExpectedHost, verified_reverse_name};
 use crate::purpose::{self, CertificatePurpose, KeyUsageError};
 use crate::revocation::{
     RevocationChecker, RevocationStatus, describe_crl_error, status_from_lists,
@@ -24,6 +24,7 @@ use rustls::{
     RootCertStore, SignatureScheme,
 };
 use std::io;
+use std::net::IpAddr;
 use std::path::Path;
 use std::sync::{Arc, Once};
 use webpki::BorrowedCertRevocationList;
@@ -119,6 +120,29 @@ impl TrustStore {
             }
             Some(host) => Ok(host.verify_certificate(own)?),
         }
+    }
+
+    /// Checks that a member's certificate is for one of `hosts`, or else for the name that a
+    /// reverse lookup of the address `reverse` finds. The lookup comes last, so that members whose
+    /// certificates do not need it can connect while DNS hangs.
+    ///
+    /// # Errors
+    /// If the peer has shown a certificate for none of them.
+    pub(crate) async fn verify_member_host(
+        &self,
+        (shown, purpose): (Option<&[CertificateDer<'static>]>, CertificatePurpose),
+        hosts: Vec<ExpectedHost>,
+        reverse: Option<IpAddr>,
+    ) -> io::Result<()> {
+        let Some([own, others @ ..]) = shown else { return Ok(()) };
+        let mut host = ExpectedHost { address: None, name: None };
+        if let Some(found) = hosts.into_iter().find(|host| host.verify_certificate(own).is_ok()) {
+            host = found;
+        } else if let Some(address) = reverse {
+            host.name = verified_reverse_name(address).await;
+        }
+        self.verify_peer((own, others), (purpose, Some(&host)), UnixTime::now())
+            .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
     }
 
     /// Warns once if a peer's certificate in the trust store is marked as a CA. By default,
@@ -293,9 +317,6 @@ pub(crate) struct ServerVerifier {
     pub(crate) trust: Arc<TrustStore>,
     /// Whether the certificate must contain the name that the client connected to.
     pub(crate) checks_name: bool,
-    /// The server's name and address, to check against the certificate. With `None`, only the name
-    /// that the client connected to is checked.
-    pub(crate) known_as: Option<ExpectedHost>,
 }
 
 impl ServerCertVerifier for ServerVerifier {
@@ -307,8 +328,7 @@ impl ServerCertVerifier for ServerVerifier {
         _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, rustls::Error> {
-        let known_as = || self.known_as.clone().unwrap_or_else(|| expected_host(server_name));
-        let host = self.checks_name.then(known_as);
+        let host = self.checks_name.then(|| expected_host(server_name));
         self.trust.verify_peer(
             (end_entity, intermediates),
             (CertificatePurpose::Server, host.as_ref()),

@@ -201,7 +201,7 @@ impl Settings {
                 .then(|| self.config.sessions.tick * ensemble.times.init_ticks),
             dials_only_when_bound: has_journal,
             tcp_keepalive: ensemble.tcp_keepalive,
-            tls: certificates::load_peer_tls(&self.config)?,
+            tls: certificates::load_peer_tls(&self.config.tls, ensemble)?,
             logins: members
                 .map(|members| peer_authenticator(&self.config.logins, members, ensemble))
                 .transpose()?,

@@ -240,10 +240,31 @@ async fn members_may_have_only_names_or_only_addresses() {
         let options = Options { check_client_name: true, reverse_lookup, ..options };
         let server = Server::open(options.clone()).unwrap();
         let (client, (ours, theirs)) = (Client::open(options).unwrap(), duplex(1 << 16));
-        let (accepted, connected) =
-            tokio::join!(server.accept(ours, HERE), client.connect_member(theirs, dialled, HERE));
-        let verdicts = [accepted.is_ok(), connected.is_ok()];
-        assert_eq!(verdicts, [is_accepted; 2], "{certified} at {dialled}, {reverse_lookup}");
+        let (accepted, connected) = tokio::join!(
+            server.accept_member(ours, HERE, &[]),
+            client.connect_member(theirs, dialled, HERE)
+        );
+        let verdicts = [accepted.is_ok(), connected.is_ok(), server.is_valid_for_member(dialled)];
+        assert_eq!(verdicts, [is_accepted; 3], "{certified} at {dialled}, {reverse_lookup}");
+    }
+}
+
+#[tokio::test]
+async fn a_listed_member_may_connect_from_any_address() {
+    let authority = TestCa::new("authority");
+    let members = ["zk1.example", "127.0.0.2"].map(str::to_owned);
+    for (certified, is_accepted) in
+        [("zk1.example", true), ("*.example", true), ("127.0.0.2", true), ("app.example", false)]
+    {
+        let options = authority.options(Some(authority.sign(&[certified], |_| {})));
+        let server = Server::open(Options { check_client_name: true, ..options.clone() }).unwrap();
+        let client = Client::open(Options { check_server_name: false, ..options }).unwrap();
+        let (ours, theirs) = duplex(1 << 16);
+        let (accepted, _) = tokio::join!(
+            server.accept_member(ours, HERE, &members),
+            client.connect_member(theirs, "127.0.0.1", HERE)
+        );
+        assert_eq!(accepted.is_ok(), is_accepted, "{certified}");
     }
 }
 

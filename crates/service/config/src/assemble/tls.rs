@@ -48,14 +48,7 @@ fn build_tls_endpoint(
 ) -> TlsEndpointConfig {
     let key = |suffix: &str| format!("{prefix}{suffix}");
     let is_between_servers = prefix == "ssl.quorum.";
-    // ZooKeeper runs in FIPS mode by default, and in that mode cannot verify host names between
-    // servers. Existing ensembles therefore run with certificates whose names do not match. So in
-    // FIPS mode, verify names only if the operator sets `hostnameVerification` explicitly.
-    let names = settings.bool(&key("hostnameVerification"));
-    let skips_names = is_between_servers
-        && settings.bool("fips-mode")
-        && settings.setting(&key("hostnameVerification")).is_none();
-    let check_server_name = names && !skips_names;
+    let check_server_name = settings.bool(&key("hostnameVerification"));
     let check_client_name = settings.bool_if_set(&key("clientHostnameVerification"));
     let reverse_lookup = settings.bool_if_set(&key("allowReverseDnsLookup"));
     let timeout = settings.millis(&key("handshakeDetectionTimeoutMillis"));

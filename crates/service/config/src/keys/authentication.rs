@@ -1,7 +1,7 @@
 //! Keys for authentication, of clients and between servers.
 
 use super::DefaultValue::{Is, Unset};
-use super::KeySupport::{self, Honoured};
+use super::KeySupport::{self, Honoured, Inert};
 use super::ValueType::{Choice, Csv, LenientBool, Secret, StrictBool, Text};
 use super::{KeyDefinition, NO_ADMIN, ignored, ignored_unless, keys};
 
@@ -54,8 +54,8 @@ pub(super) const ROWS: &[KeyDefinition] = keys! {
         "Names of this ensemble that clients may request with the scheme ensemble";
     Property "IPAuthenticationProvider.usexforwardedfor" LenientBool, Is("false"),
         ignored_unless("false", NO_ADMIN), "Trusts X-Forwarded-For of HTTP requests";
-    Property "fips-mode" LenientBool, Is("true"), Honoured,
-        "Whether certificates between servers are accepted regardless of their names";
+    Property "fips-mode" LenientBool, Is("true"),
+        Inert("host names are verified in both modes"), "Restricts Java's security providers";
 };
 
 /// The digest algorithm names that the JDK accepts.

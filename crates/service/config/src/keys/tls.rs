@@ -41,9 +41,7 @@ pub(super) const ROWS: &[KeyDefinition] = tls! {
         "Allowed TLS versions";
     both "ciphersuites" Csv, Derived("all that the TLS library supports"), Honoured,
         "Allowed cipher suites";
-    both "hostnameVerification" LenientBool, Is("true"), Honoured,
-        "Verifies the server's host name; between servers only if set explicitly or if fips-mode \
-         is false";
+    both "hostnameVerification" LenientBool, Is("true"), Honoured, "Verifies the server's host name";
     both "clientHostnameVerification" LenientBool, Derived("true between servers, else false"),
         Honoured, "Also verifies the client's host name; needs hostnameVerification";
     both "allowReverseDnsLookup" LenientBool, Derived("true between servers, else false"),

@@ -74,8 +74,6 @@ fn base(key: &KeyDefinition, line: &str) -> Vec<u8> {
         "secureClientPortAddress" => SECURE_PORT,
         "ssl.crl" => "ssl.crl.location=/c\n",
         "ssl.quorum.crl" => "ssl.quorum.crl.location=/c\n",
-        "ssl.quorum.clientHostnameVerification" => "ssl.quorum.hostnameVerification=true\n",
-        "ssl.quorum.hostnameVerification" => "fips-mode=false\n",
         name if name.starts_with("ssl.quorum.") && !name.ends_with(".location") => PEER_STORES,
         name if name.starts_with("ssl.") && !name.ends_with(".location") => STORES,
         "enforce.auth.enabled" => "enforce.auth.schemes=ip\n",

@@ -129,6 +129,16 @@ fn an_explicit_protocol_is_the_only_version_for_clients() {
 }
 
 #[test]
+fn members_verify_host_names_unless_that_is_turned_off() {
+    for (line, verifies) in
+        [("", true), ("fips-mode=true", true), ("ssl.quorum.hostnameVerification=false", false)]
+    {
+        let options = load(&format!("clientPort=1\n{line}")).unwrap().config.tls.servers.options;
+        assert_eq!([options.check_server_name, options.check_client_name], [verifies; 2], "{line}");
+    }
+}
+
+#[test]
 fn reverse_lookups_are_on_between_members_only() {
     let tls = load("clientPort=1").unwrap().config.tls;
     assert!(tls.servers.options.reverse_lookup && !tls.clients.options.reverse_lookup);

@@ -6,9 +6,10 @@
 //! connection that stays silent for too long is treated as plaintext. From then on, only the
 //! member's own timeouts apply to that connection.
 
+use crate::process::sync::lock;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -26,6 +27,8 @@ pub(crate) struct PeerTlsConfig {
     pub(crate) detection_timeout: Duration,
     /// A name that every member's certificate must have.
     pub(crate) member_name: Option<String>,
+    /// The hosts in the current server lines.
+    pub(crate) hosts: Mutex<Vec<String>>,
 }
 
 /// A connection whose link has not started yet. Bytes read past the end of authentication go into
@@ -101,7 +104,8 @@ async fn accept_tls(
             plaintext_rejected_error()
         });
     }
-    Ok(PeerStream::Tls(Box::new(tls.server.accept(stream, remote).await?.into())))
+    let hosts = lock(&tls.hosts).clone();
+    Ok(PeerStream::Tls(Box::new(tls.server.accept_member(stream, remote, &hosts).await?.into())))
 }
 
 fn plaintext_rejected_error() -> io::Error {

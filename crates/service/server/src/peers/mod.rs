@@ -44,6 +44,7 @@ pub(crate) use queue_stats::QueueStats;
 pub(crate) use reachability::{ReachabilityProber, probe_members_once};
 pub(crate) use send_queue::{BulkProgress, SendQueueLimits};
 
+use crate::process::sync::lock;
 use base::{NodeId, WallTime};
 use broadcast::{Addresses, LinkId, PortId};
 use bytes::Bytes;
@@ -131,14 +132,17 @@ impl PeerLinks {
         }
     }
 
-    /// From now on, tracks the addresses of the members in `membership`, and accepts Kerberos
-    /// tickets only from their hosts.
+    /// From now on, tracks the addresses of the members in `membership`, accepts their
+    /// certificates, and accepts Kerberos tickets only from their hosts.
     pub(crate) fn set_members(&mut self, membership: &Membership) {
         self.dns_refresh_task.iter().for_each(AbortHandle::abort);
         self.dns_refresh_task =
             self.context.start_dns_refresh(member_hosts(membership).map(str::to_owned).collect());
         if let Some(logins) = &self.context.settings.logins {
             logins.hosts.replace(member_hosts(membership));
+        }
+        if let Some(tls) = &self.context.settings.tls {
+            *lock(&tls.hosts) = member_hosts(membership).map(str::to_owned).collect();
         }
     }
 

@@ -66,6 +66,7 @@ fn storage_error(error: &StartError) -> Option<&storage::Error> {
         | StartError::Removed { .. }
         | StartError::Auth(_)
         | StartError::Tls(_)
+        | StartError::CertificateName { .. }
         | StartError::Keys { .. }
         | StartError::Kerberos(_)
         | StartError::System(_) => None,

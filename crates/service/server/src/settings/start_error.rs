@@ -51,6 +51,18 @@ pub enum StartError {
     /// The certificates cannot be used.
     #[error("TLS: {0}")]
     Tls(#[from] tls::Error),
+    /// The other members would refuse this member's certificate.
+    #[error(
+        "the certificate in ssl.quorum.keyStore.location is not valid for {host}, the host in \
+         server.{me}, so the other members would refuse it: issue one with that name in \
+         subjectAltName, or set ssl.quorum.hostnameVerification=false on all members"
+    )]
+    CertificateName {
+        /// This server's id.
+        me: u64,
+        /// The host in its line.
+        host: String,
+    },
     /// The keys for datagrams cannot be used.
     #[error("quorate.totem.keyFile: {}: {source}", path.display())]
     Keys {
@@ -82,6 +94,7 @@ impl StartError {
         match self {
             StartError::Auth(_)
             | StartError::Tls(_)
+            | StartError::CertificateName { .. }
             | StartError::Keys { .. }
             | StartError::Kerberos(_)
             | StartError::Removed { .. } => 2,

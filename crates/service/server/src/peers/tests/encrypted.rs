@@ -6,7 +6,7 @@ use super::links::{PatternSource, exchange_thousands, pattern};
 use crate::peers::{PeerSettings, PeerTlsConfig};
 use crate::tests::certificates::TestCa;
 use broadcast::LinkId;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tls::Options;
 
@@ -17,7 +17,7 @@ fn host(authority: &TestCa, connects: bool, accepts_plain: bool) -> Host {
 }
 
 pub(super) fn settings(authority: &TestCa, connects: bool, accepts_plain: bool) -> PeerSettings {
-    // By default, connections between servers do not check the server name.
+    // The hosts listen on 127.0.0.2, which the certificate does not name.
     let options = Options { check_server_name: false, ..authority.options("member") };
     let key = connects.then(|| tls::Client::open(options.clone()).unwrap());
     let server = tls::Server::open(options).unwrap();
@@ -28,6 +28,7 @@ pub(super) fn settings(authority: &TestCa, connects: bool, accepts_plain: bool) 
         accepts_plain,
         detection_timeout,
         member_name: None,
+        hosts: Mutex::default(),
     }));
     PeerSettings { tls, ..plain() }
 }
