@@ -60,12 +60,14 @@ use inbox::{MemberInbox, PendingWork};
 use journal_commit::{CommitBatchStats, RunningCommit};
 use keeper::SubmissionQueue;
 use latencies::CommitLatencyTracker;
-use node::{Input, Member, Output, PeerState, SnapshotOptions};
+use node::{Input, Member, Output, PeerState, SnapshotOptions, SnapshotTask};
 use read_request::DiskReadRequest;
 use round_metrics::record_inbox_wait_times;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
+use storage::StdDisk;
 use tree::Tree;
 use wire::quorum::Address;
 
@@ -369,7 +371,8 @@ impl MemberDriver {
 
     /// Replaces the tree, first on disk and then in memory. Earlier requests are made durable and
     /// answered before the replacement. Clients have to reconnect. Returns the zxid at which the
-    /// new tree begins.
+    /// new tree begins. The old tree is first written to `kept`, here, so that it has every write
+    /// that was answered.
     ///
     /// # Errors
     /// If the disk fails, or has failed before. The next start then recovers either the old or the
@@ -378,9 +381,12 @@ impl MemberDriver {
         &mut self,
         mut tree: Tree,
         options: SnapshotOptions,
+        kept: &Path,
     ) -> Result<Zxid, String> {
         self.commit_all();
         let Some(journal) = &mut self.journal else { return Err(DISK_FAILED.to_owned()) };
+        SnapshotTask::take(StdDisk, kept, &self.shared.tree(), options)
+            .map_err(|error| error.to_string())?;
         let last = self.shared.tree().last_zxid();
         restored_zxid::advance_zxid_past(&mut tree, last, self.clock.wall());
         let zxid = tree.last_zxid();

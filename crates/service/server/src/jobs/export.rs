@@ -65,15 +65,27 @@ fn open_snapshot(dir: &Path, zxid: Zxid) -> io::Result<ExportedSnapshot> {
 /// As for [`export_snapshot`].
 pub(crate) fn export_exactly(state: &Arc<SharedServerState>) -> Result<ExportedSnapshot, String> {
     let _turn = lock(&state.snapshots.exporting);
-    write_exact_snapshot(state).map_err(|error| error.to_string())
+    stage_exact_snapshot(state).map_err(|error| error.to_string())
 }
 
-fn write_exact_snapshot(
+fn stage_exact_snapshot(
     state: &Arc<SharedServerState>,
 ) -> Result<ExportedSnapshot, Box<dyn std::error::Error>> {
     let staging = StagingDir::create_named(&state.settings.config.storage.data_dir, STAGING_DIR)?;
     let dir = staging.dirs().snapshots();
-    let free = StdDisk.free_space(&dir);
+    let zxid = write_exact_snapshot(state, &dir)?;
+    Ok(open_snapshot(&dir, zxid)?)
+}
+
+/// Writes the present state to a snapshot in `dir`, and returns its zxid.
+///
+/// # Errors
+/// As for [`export_snapshot`].
+pub(crate) fn write_exact_snapshot(
+    state: &Arc<SharedServerState>,
+    dir: &Path,
+) -> Result<Zxid, Box<dyn std::error::Error>> {
+    let free = StdDisk.free_space(dir);
     let walk = {
         let tree = state.shared.tree();
         if tree.is_fuzzy() {
@@ -87,14 +99,14 @@ fn write_exact_snapshot(
     };
     let zxid = walk.start;
     let options = SnapshotOptions { last_zxid: true, ..state.settings.snapshot_options() };
-    let mut task = SnapshotTask::start(StdDisk, &dir, walk, options)?;
+    let mut task = SnapshotTask::start(StdDisk, dir, walk, options)?;
     snapshots::write_nodes(&mut task, &state.shared, Some(state))?;
     if task.is_abandoned_by(&state.shared.tree()) {
         return Err(NO_MEMORY.into());
     }
     let end = SnapshotTask::<StdDisk>::end(&state.shared.tree());
     task.finish(end)?;
-    Ok(open_snapshot(&dir, zxid)?)
+    Ok(zxid)
 }
 
 const NO_MEMORY: &str = "more of the tree changed during the snapshot than fits in memory: try \

@@ -1,7 +1,8 @@
 //! Restores an uploaded snapshot while the server is running.
 //!
 //! The snapshot is first written to a temporary directory, and loaded from there with the same
-//! checks as at startup. So an invalid snapshot changes nothing.
+//! checks as at startup. So an invalid snapshot changes nothing. Before the first change, the present
+//! tree is written to a directory that nothing purges, so that an operator can undo the restore.
 //!
 //! A standalone server replaces its whole tree, and makes the new tree durable before any client
 //! can see it. Its zxid continues from the highest zxid that clients have seen, because clients
@@ -29,7 +30,7 @@ use std::io::{self, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
-use storage::{Compression, DataDirState, DataDirs, RecoveryOptions, StdDisk};
+use storage::{Compression, DataDirState, DataDirs, Disk, RecoveryOptions, StdDisk};
 use tree::Tree;
 
 /// Why a snapshot was not restored. Nothing has changed, unless the error reports an incomplete
@@ -54,6 +55,9 @@ pub enum RestoreError {
         /// The memory that the server can spare, in MiB.
         available: u64,
     },
+    /// The data that the restore would replace could not be saved.
+    #[error("nothing was restored, because the present data cannot be kept: {0}")]
+    NotKept(String),
     /// The previous restore has not finished.
     #[error("this server is already restoring another snapshot")]
     Busy,
@@ -87,40 +91,63 @@ pub(crate) fn restore(
     })?;
     let (file, compression) = store_uploaded_snapshot(source, &directory)?;
     memory::check_snapshot_fits(&file, compression, settings.write_limits().tree_bytes)?;
+    let tree = load_staged_tree(settings, &directory, &file)?;
+    fs::remove_file(&file)?; // the file may be large, and the restore slow
+    let kept = prepare_kept_dir(state)?;
     let zxid = if settings.config.ensemble.is_some() {
-        let tree = load_staged_tree(settings, &directory, &file)?;
-        fs::remove_file(&file)?; // the file may be large, and the restore slow
-        restore_into_ensemble(state, &tree, remote)?
+        restore_into_ensemble(state, &tree, remote, &kept)?
     } else {
-        let tree = load_staged_tree(settings, &directory, &file)?;
-        restore_standalone(state, tree)?
+        restore_standalone(state, tree, &kept)?
     };
     let took_ms = crate::status::counters::millis(started.elapsed());
-    tracing::warn!(%zxid, took_ms, "an operator has restored a snapshot");
+    tracing::warn!(%zxid, took_ms, kept = %kept.display(), "an operator has restored a snapshot");
     lock(&state.limits.counters).metrics.summaries.restore_time.record(took_ms);
     Ok(zxid)
 }
 
-/// Replaces the tree of a standalone server.
-fn restore_standalone(state: &Arc<SharedServerState>, tree: Tree) -> Result<Zxid, RestoreError> {
+/// The directory for a snapshot of the tree that the restore replaces.
+fn prepare_kept_dir(state: &SharedServerState) -> Result<PathBuf, RestoreError> {
+    let dir = state.settings.config.storage.data_dir.join(KEPT_DIR);
+    storage::make_dir(&StdDisk, &dir).map_err(|error| RestoreError::NotKept(error.to_string()))?;
+    // A full disk would stop the server, which also needs room for its own next snapshot.
+    if StdDisk.free_space(&dir) / 2 < state.shared.tree().memory() as u64 {
+        return Err(RestoreError::NotKept(format!("{} has no room for it", dir.display())));
+    }
+    Ok(dir)
+}
+
+/// Replaces the tree of a standalone server, and writes the old one to `kept`.
+fn restore_standalone(
+    state: &Arc<SharedServerState>,
+    tree: Tree,
+    kept: &Path,
+) -> Result<Zxid, RestoreError> {
     let options = state.settings.snapshot_options();
     let zxid = state
-        .with_driver(|driver| driver.replace_tree(tree, options))
+        .with_driver(|driver| driver.replace_tree(tree, options, kept))
         .map_err(RestoreError::Disk)?;
     state.drive_until_idle();
     Ok(zxid)
 }
 
-/// Restores a tree into the ensemble.
+/// Restores a tree into the ensemble, after writing the present one to `kept`. Writes that clients
+/// make in between are in the log.
 fn restore_into_ensemble(
     state: &Arc<SharedServerState>,
     tree: &Tree,
     remote: AdminCaller<'_>,
+    kept: &Path,
 ) -> Result<Zxid, RestoreError> {
     // Authorization was checked earlier. These identities are for the audit log.
     let (address, ids) = (remote.address, remote.identities(state).unwrap_or_default());
     tracing::warn!(nodes = tree.node_count(), %address, "an operator is restoring a snapshot");
-    let requests = ensemble::restore(state, tree, &OperatorIdentity { address, ids })?;
+    let operator = OperatorIdentity { address, ids };
+    InternalSession::open(state, &operator)?.close(); // waits for a leader
+    InternalSession::catch_up_with_quorum(state, &operator)
+        .map_err(|SessionLost| RestoreError::NotKept("the leader was lost".to_owned()))?;
+    export::write_exact_snapshot(state, kept)
+        .map_err(|error| RestoreError::NotKept(error.to_string()))?;
+    let requests = ensemble::restore(state, tree, &operator)?;
     tracing::info!(requests, "the snapshot's nodes were restored to the ensemble");
     Ok(state.shared.tree().last_zxid())
 }
@@ -226,3 +253,5 @@ fn invalid_snapshot_error(file: &Path, reason: String) -> RestoreError {
 }
 
 const STAGING_DIR: &str = "quorate.restore";
+/// Its snapshots are named after their zxids, so a repeated restore overwrites no earlier state.
+const KEPT_DIR: &str = "quorate.before-restore";

@@ -11,6 +11,7 @@ use serde_json::Value as Json;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::path::Path;
 use std::time::Duration;
 use test_env::free_port;
 use wire::OpCode;
@@ -18,7 +19,8 @@ use wire::quorum::PeerType;
 
 const OURS: ServerKind = ServerKind::QUORATE;
 /// `super:pw`, hashed as ZooKeeper's `superDigest`.
-const SUPER: &str = "DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=";
+pub(crate) const SUPER: &str =
+    "DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=";
 const AUTHORIZATION: &str = "Authorization: digest super:pw\r\n";
 
 /// An HTTP response.
@@ -312,6 +314,33 @@ fn a_restore_is_durable_and_a_bad_snapshot_changes_nothing() -> Result<()> {
     server.start_again()?;
     assert_eq!(nodes(server.address())?, before);
     Client::open(server.address())?.call_ok(create("/late", 0)).context("after a restore")?;
+    Ok(())
+}
+
+/// The first snapshot that a restore has kept in this data directory.
+pub(crate) fn kept_snapshot(data_dir: &Path) -> Result<Vec<u8>> {
+    let kept =
+        storage::list_snapshots(&storage::StdDisk, &data_dir.join("quorate.before-restore"))?;
+    Ok(std::fs::read(&kept.iter().min_by_key(|it| it.zxid).context("nothing was kept")?.path)?)
+}
+
+#[test]
+fn a_restore_keeps_what_it_replaces() -> Result<()> {
+    let (server, admin) = start(OURS)?;
+    let taken = snapshot(admin)?;
+    drop(client(server.address())?);
+    let before = nodes(server.address())?;
+    for _ in 0..2 {
+        ensure!(restore(admin, &taken)?.status == 200);
+    }
+    ensure!(nodes(server.address())? != before);
+    ensure!(restore(admin, &kept_snapshot(&server.data_directory())?)?.status == 200);
+    assert_eq!(nodes(server.address())?, before);
+    let kept = server.data_directory().join("quorate.before-restore");
+    std::fs::remove_dir_all(&kept)?;
+    std::fs::write(kept, "not a directory")?;
+    ensure!(restore(admin, &taken)?.status == 500);
+    assert_eq!(nodes(server.address())?, before);
     Ok(())
 }
 

@@ -2,7 +2,7 @@
 //! members are killed during the restore. The tests run over ZAB, over Raft, and in a mixed
 //! ensemble with ZooKeeper.
 
-use crate::operating::admin::{ask, create};
+use crate::operating::admin::{ask, create, kept_snapshot};
 use anyhow::{Context, Result, anyhow, ensure};
 use base::Zxid;
 use e2e::ensemble::Ensemble;
@@ -123,6 +123,8 @@ fn restores(kind: ServerKind) -> Result<()> {
     // The client has kept its session, and the queue has kept its order.
     let (_, name) = other.call_ok(create("/queue/n-", 2))?;
     ensure!(name.ends_with(b"/queue/n-0000001000"), "{:?}", String::from_utf8_lossy(&name));
+    restore(admin[1], &kept_snapshot(&ensemble.data_directory(0))?)?;
+    ensure!(see(&ensemble, 0)?.keys().eq(before.keys()), "the kept snapshot undoes the restore");
     Ok(())
 }
 
