@@ -6,7 +6,7 @@
 //! `Host` header contains that name.
 
 use crate::tokens::TokenFile;
-use axum::http::{StatusCode, header};
+use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -182,6 +182,12 @@ pub fn token_from_headers<'a>(
         }
     }
     found
+}
+
+/// Whether a request's headers show that a proxy has forwarded it.
+#[must_use]
+pub fn is_proxied(headers: &HeaderMap) -> bool {
+    PROXY_HEADERS.into_iter().any(|name| headers.contains_key(name))
 }
 
 fn parse_bearer_token(authorization: &str) -> Option<&str> {

@@ -29,6 +29,9 @@ use tokio::time::timeout;
 pub struct RequestPeer {
     /// The client's address.
     pub address: SocketAddr,
+    /// Whether both ends of the connection have loopback addresses. The client's address alone does
+    /// not tell: a service mesh forwards from a loopback address to the pod's.
+    pub is_loopback: bool,
     /// The subject of the client's certificate, if the port requested and verified one.
     pub subject: Option<Arc<str>>,
 }

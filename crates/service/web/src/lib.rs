@@ -30,7 +30,7 @@ mod write_timeout;
 #[cfg(test)]
 mod tests;
 
-pub use access::{AccessRules, token_from_headers};
+pub use access::{AccessRules, is_proxied, token_from_headers};
 pub use axum::http;
 pub use body::{BlockingBodyReader, BodyError, StreamingBody, read_body, read_or_discard_body};
 pub use client::{Client, ClientError, StreamingResponse, percent_encode};

@@ -148,9 +148,10 @@ async fn accept_loop(
                     }
                 };
                 let (answers, stopping) = (answers.clone(), stopping.clone());
-                let mut peer = RequestPeer { address, subject: None };
                 let (mode, idle_max) = (port.tls_mode.clone(), port.idle_max);
                 let is_loopback = socket.local_addr().map_or(true, is_local);
+                let stays_local = is_local(address) && socket.local_addr().is_ok_and(is_local);
+                let mut peer = RequestPeer { address, is_loopback: stays_local, subject: None };
                 let access = Arc::clone(&access);
                 runtime.spawn(async move {
                     let serving =

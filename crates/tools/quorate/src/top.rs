@@ -18,7 +18,7 @@ use four_letter_words::TopSortColumn;
 use server::RateLimitKey;
 use std::error::Error;
 use std::num::NonZeroU32;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use web::ClientFlags;
 
@@ -59,6 +59,10 @@ pub(crate) struct Arguments {
     /// ZooKeeper client properties file, for TLS to the client ports
     #[arg(long, value_name = "FILE", conflicts_with = "admin")]
     client_configuration: Option<PathBuf>,
+    /// File with the superuser's password, such as `digest super:password`, for the admin servers
+    /// of other hosts
+    #[arg(long, value_name = "FILE", requires = "admin")]
+    auth_file: Option<PathBuf>,
     #[command(flatten)]
     http: ClientFlags,
 }
@@ -108,8 +112,8 @@ struct AdminServerFlags {
     /// Use the server on this machine instead, as its user or as root
     #[arg(long, value_name = "ZOO_CFG", value_delimiter = ',', conflicts_with_all = ["admin", "auth_file"])]
     local: Vec<PathBuf>,
-    /// If / has an ACL: a file with an identity that has all permissions on it, such as
-    /// `digest admin:password`
+    /// File with an administrator of /, such as `digest admin:password`. From another host, it must
+    /// be the superuser, unless a token or a client certificate is given
     #[arg(long, value_name = "FILE")]
     auth_file: Option<PathBuf>,
     #[command(flatten)]
@@ -159,11 +163,19 @@ impl AdminServerFlags {
         if !self.local.is_empty() {
             return AdminClients::local(&self.local);
         }
-        let identities = self.auth_file.as_deref().map(commands::read_identities).transpose()?;
-        let identity = identities.and_then(|all| all.into_iter().next());
-        let header = identity.map(|(scheme, credentials)| format!("{scheme} {credentials}"));
-        AdminClients::new(&self.admin, &self.http, header)
+        admin_clients(&self.admin, &self.http, self.auth_file.as_deref())
     }
+}
+
+fn admin_clients(
+    urls: &[String],
+    http: &ClientFlags,
+    auth_file: Option<&Path>,
+) -> CliResult<AdminClients> {
+    let identities = auth_file.map(commands::read_identities).transpose()?;
+    let identity = identities.and_then(|all| all.into_iter().next());
+    let header = identity.map(|(scheme, credentials)| format!("{scheme} {credentials}"));
+    AdminClients::new(urls, http, header)
 }
 
 impl From<SortColumn> for TopSortColumn {
@@ -185,8 +197,8 @@ Examples:
   quorate top --local /etc/quorate/zoo.cfg --sort stored
   quorate top --server zk1:2181,zk2:2181,zk3:2181 --sort watches
   quorate top --server zk1:2181,zk2:2181,zk3:2181 --sort growth --path /jobs
-  quorate top end-session 0x100004f2a1c0003 --admin zk1:8080,zk2:8080,zk3:8080
-  quorate top limit 10.0.0.7 100 --admin zk1:8080,zk2:8080,zk3:8080";
+  quorate top end-session 0x100004f2a1c0003 --local /etc/quorate/zoo.cfg
+  quorate top limit 10.0.0.7 100 --admin zk1:8080,zk2:8080,zk3:8080 --token-file tokens";
 
 fn parse_rate(text: &str) -> Result<NonZeroU32, &'static str> {
     text.parse()

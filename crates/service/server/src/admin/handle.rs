@@ -110,6 +110,13 @@ impl ServerHandle {
         if every { Ok(()) } else { Err(AccessDenied::NotAuthorized) }
     }
 
+    /// Whether `remote` is a superuser of the server's configuration.
+    #[must_use]
+    pub fn is_superuser(&self, remote: AdminCaller<'_>) -> bool {
+        let Some(state) = self.0.upgrade() else { return false };
+        remote.identities(&state).unwrap_or_default().iter().any(|id| id.scheme == "super")
+    }
+
     /// Writes a snapshot to the data directory, and returns a point-in-time snapshot file. Blocks
     /// on the disk.
     ///

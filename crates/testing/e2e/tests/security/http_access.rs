@@ -1,6 +1,6 @@
 //! TLS, tokens, and the checks of `Host` and `Origin`, on the HTTP ports of every command.
 
-use crate::operating::admin::ask;
+use crate::operating::admin::{SUPER, ask};
 use anyhow::{Context, Result, ensure};
 use e2e::operator::{create_znode, wait_until};
 use e2e::servers::{Config, Server, ServerKind, quorate_command};
@@ -148,6 +148,80 @@ fn every_port_requires_a_token_from_the_current_file() -> Result<()> {
     fs::write(&file, "second\n")?;
     wait_until("the new file counts", || Ok((refusals("first")?, refusals("second")?) == (4, 0)))
 }
+
+#[test]
+fn only_a_configured_credential_lets_a_proxied_client_touch_data() -> Result<()> {
+    let dir = secrets()?;
+    let (server, [admin, _]) = server_with_ports(&[SUPER.to_owned()])?;
+    let proxied = |admin, head: &str, command: &str| {
+        let head = format!("X-Forwarded-For: 192.0.2.1\r\n{head}");
+        ask(admin, "GET", &format!("/commands/{command}"), &head, &[])
+    };
+    check_admin_access(|head, command| Ok(proxied(admin, head, command)?.status))?;
+    // While `/` is open, any client can do this.
+    let claim = "setAcl / digest:any:r/5UaRiHdnRoYXWMSTGK5Km4t54=:cdrwa";
+    ensure!(run(dir.path(), &format!("shell --server {} {claim}", server.address()))? == Ok(()));
+    ensure!(proxied(admin, ANY, "snapshot")?.status == 403);
+    ensure!(ask(admin, "GET", "/commands/snapshot", ANY, &[])?.status == 200, "loopback");
+    let tokens = format!("quorate.http.tokenFile={}", dir.path().join("tokens").display());
+    let (_server, [admin, _]) = server_with_ports(&[tokens])?;
+    wait_until("the server is ready", || Ok(ask(admin, "GET", "/readyz", "", &[])?.status == 200))?;
+    for command in ["snapshot", "dump"] {
+        let head = format!("{ANY}X-Quorate-Token: first\r\n");
+        ensure!(proxied(admin, &head, command)?.status == 200, "{command}");
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "needs root"]
+fn only_a_configured_credential_lets_another_host_touch_data() -> Result<()> {
+    let (dir, network) = (secrets()?, e2e::network::Network::new(2)?);
+    let [here, there] = &network.namespaces[..] else { unreachable!() };
+    let config = Config::from_lines(&["admin.enableServer=true", SUPER]);
+    let _server = here.run(|| Server::start(ServerKind::QUORATE, config))?;
+    let admin = SocketAddr::from((here.address, 8080));
+    fs::write(dir.path().join("auth"), "digest super:pw\n")?;
+    there.run(|| {
+        check_admin_access(|head, command| {
+            Ok(ask(admin, "GET", &format!("/commands/{command}"), head, &[])?.status)
+        })?;
+        ensure!(ask(admin, "GET", "/readyz", "", &[])?.status == 200);
+        ensure!(run(dir.path(), &format!("ensemble status --admin {admin}"))? == Ok(()));
+        let backup = format!("backup file --admin {admin}");
+        is_refused(dir.path(), &backup, "superuser")?;
+        let top = quorate_command("top")?.args(["--once", &format!("--admin={admin}")]).output()?;
+        ensure!(String::from_utf8_lossy(&top.stdout).contains("superuser"), "{top:?}");
+        for line in [backup, format!("top --once --admin {admin}")] {
+            ensure!(run(dir.path(), &format!("{line} --auth-file auth"))? == Ok(()), "{line}");
+        }
+        Ok(())
+    })
+}
+
+/// Checks the statuses that `ask` gets, with these headers and this command, from a server whose
+/// root has an open ACL.
+fn check_admin_access(ask: impl Fn(&str, &str) -> Result<u16>) -> Result<()> {
+    // Until the admin server has a running server, it gives the status 200 and an error.
+    wait_until("the admin server is ready", || Ok(ask("", "snapshot")? != 200))?;
+    for command in
+        ["snapshot", "rest", "end_session", "shed", "limit_rate", "dump", "wchc", "wchp", "top"]
+    {
+        for head in [ANY, "", "Authorization: ip\r\n", "Authorization: digest super:wrong\r\n"] {
+            let status = ask(head, command)?;
+            ensure!(status == 403, "{command} with {head:?}: {status}");
+        }
+        // A command that needs POST gets this far only if it is authorized.
+        let status = ask("Authorization: digest super:pw\r\n", command)?;
+        ensure!(matches!(status, 200 | 405), "{command}: {status}");
+    }
+    for command in ["ruok", "mntr", "srvr", "stat", "cons", "wchs", "leader"] {
+        ensure!(ask("", command)? == 200, "{command}");
+    }
+    Ok(())
+}
+
+const ANY: &str = "Authorization: digest any:thing\r\n";
 
 #[test]
 fn an_agent_with_tls_requires_a_client_certificate() -> Result<()> {

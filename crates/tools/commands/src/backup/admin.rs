@@ -25,7 +25,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// How long a server may take to write its snapshot.
 const SNAPSHOT_TIME_MAX: Duration = Duration::from_secs(3600);
 /// The authentication scheme to use if no identity is given. It identifies the client by its IP
-/// address, which is sufficient if the root has an open ACL.
+/// address, which is sufficient on loopback or with a token, if the root has an open ACL.
 const IDENTITY_DEFAULT: &str = "ip";
 
 /// Requests snapshots until one holds the exact state after a transaction. If none does, returns
@@ -92,7 +92,7 @@ fn explain_failure(status: StatusCode, body: &str) -> String {
         StatusCode::UNAUTHORIZED if body.contains("token") => "give a valid token in --token-file",
         StatusCode::FORBIDDEN if body.contains("Host header") => body.trim_end(),
         StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
-            "give the identity of an administrator of / in --auth-file"
+            "give the identity of an administrator of / in --auth-file, or use --local on its host"
         }
         StatusCode::SERVICE_UNAVAILABLE => "admin.snapshot.enabled is false on this server",
         StatusCode::INTERNAL_SERVER_ERROR if said.contains("tree changed") => "no snapshot",

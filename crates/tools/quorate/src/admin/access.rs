@@ -1,8 +1,11 @@
-//! The `Authorization` header that privileged commands require. These commands can expose or
-//! replace the whole tree.
+//! Who may run the commands that expose or change data, regardless of the ACLs of its znodes.
 //!
-//! The header has ZooKeeper's format, not an HTTP authentication scheme: `digest user:password`, or
-//! just `ip` or `x509`.
+//! ZooKeeper requires all permissions on `/`. That is not enough for other hosts, because the ACL of
+//! `/` starts out open, and any client can then replace it with one that names itself. They also
+//! need a credential that the server's configuration defines.
+//!
+//! The `Authorization` header has ZooKeeper's format, not an HTTP authentication scheme:
+//! `digest user:password`, or just `ip` or `x509`.
 
 use crate::admin::response::CommandResponse;
 use crate::admin::server_ref::ServerRef;
@@ -38,6 +41,28 @@ impl RequestCredentials {
         let remote = AdminCaller { address, scheme, credentials, subject };
         parts.next().is_none().then_some(remote)
     }
+}
+
+/// Checks that a request to a port without tokens comes from this host, from a client with a
+/// verified certificate, or from the superuser. Returns the error response if it does not.
+pub(crate) fn check_origin(
+    server_ref: &ServerRef,
+    (peer, headers): (&RequestPeer, &HeaderMap),
+    command: &str,
+) -> Result<(), CommandResponse> {
+    let is_local = peer.is_loopback && !web::is_proxied(headers);
+    if is_local || peer.subject.is_some() {
+        return Ok(());
+    }
+    if let Some(asker) = RequestCredentials::from_headers(headers, peer.clone())
+        && let Some(remote) = asker.parse_credentials()
+        && server_ref.handle().is_some_and(|handle| handle.is_superuser(remote))
+    {
+        return Ok(());
+    }
+    let reason = "Except on loopback, this command needs the superuser's password, a client \
+                  certificate, or a token of quorate.http.tokenFile";
+    Err(CommandResponse::error(command, StatusCode::FORBIDDEN, reason))
 }
 
 /// Checks that the client has all permissions on `/`. Returns the error response if it does not.

@@ -29,6 +29,8 @@ pub(crate) enum CommandAction {
     Always(fn(&mut CommandInput<'_>) -> JsonObject),
     /// Reports or resets state. Requires that the server is serving clients.
     Serving(fn(&mut ServerView) -> JsonObject),
+    /// Like `Serving`, but the response has the paths of znodes, regardless of their ACLs.
+    Paths(fn(&mut ServerView) -> JsonObject),
     /// Sends a snapshot. Requires all permissions on `/`.
     Snapshot,
     /// Restores the tree from a snapshot. Requires all permissions on `/`.
@@ -59,14 +61,14 @@ macro_rules! commands {
     };
 }
 
-use CommandAction::{Always, EndSession, LimitRate, Restore, Serving, Shed, Snapshot};
+use CommandAction::{Always, EndSession, LimitRate, Paths, Restore, Serving, Shed, Snapshot};
 
 commands! {
     "configuration" "conf" "config" => Serving(server::configuration),
     "connection_stat_reset" "crst" => Serving(connections::reset_connection_stats),
     "connections" "cons" => Serving(connections::detailed_connections),
     "dirs" => Serving(server::directories),
-    "dump" => Serving(server::dump),
+    "dump" => Paths(server::dump),
     "end_session" => EndSession,
     "environment" "env" "envi" => Always(process::environment),
     "get_trace_mask" "gtmk" => Always(process::trace_mask),
@@ -89,11 +91,11 @@ commands! {
     "stat_reset" "srst" => Serving(server::reset_stats),
     "stats" "stat" => Serving(connections::statistics),
     "system_properties" "sysp" => Always(process::system_properties),
-    "top" "qtop" => Serving(clients::top_clients),
+    "top" "qtop" => Paths(clients::top_clients),
     "voting_view" => Serving(member::voting_view),
     "watch_summary" "wchs" => Serving(watches::summary),
-    "watches" "wchc" => Serving(watches::by_session),
-    "watches_by_path" "wchp" => Serving(watches::by_path),
+    "watches" "wchc" => Paths(watches::by_session),
+    "watches_by_path" "wchp" => Paths(watches::by_path),
     "zabstate" => Always(member::zab_state),
 }
 
@@ -116,6 +118,11 @@ impl AdminCommand {
     /// Whether the command requires that the server is serving clients.
     pub(crate) fn needs_serving(&self) -> bool {
         !matches!(self.action, Always(_) | LimitRate)
+    }
+
+    /// Whether the command reads or changes data, or acts on clients.
+    pub(crate) fn touches_data(&self) -> bool {
+        self.needs_authorization() || matches!(self.action, Paths(_))
     }
 
     /// Whether the command requires all permissions on `/`.

@@ -136,7 +136,7 @@ impl HttpPorts {
             },
         };
         match http_server
-            .open(port, routes::admin_routes(Arc::clone(&self.server_ref), config.clone()))
+            .open(port, routes::admin_routes(Arc::clone(&self.server_ref), config.clone(), access))
         {
             Ok(address) => {
                 tracing::info!(%address, command_url = config.command_url, "admin server started");

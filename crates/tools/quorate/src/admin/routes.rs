@@ -17,18 +17,24 @@ use axum::routing::{any, get};
 use config::AdminServerConfig;
 use four_letter_words::NOT_SERVING;
 use std::sync::Arc;
-use web::{RequestPeer, read_body, run_blocking};
+use web::{AccessRules, RequestPeer, read_body, run_blocking};
 
 /// State shared by all requests to the admin server.
 pub(crate) struct AdminState {
     pub(crate) server_ref: Arc<ServerRef>,
     pub(crate) config: AdminServerConfig,
+    /// Whether the port refuses every command that lacks a token.
+    has_tokens: bool,
     pub(crate) snapshots: IntervalLimiter,
     pub(crate) restores: IntervalLimiter,
 }
 
 /// The routes of the admin server.
-pub(crate) fn admin_routes(server_ref: Arc<ServerRef>, config: AdminServerConfig) -> Router {
+pub(crate) fn admin_routes(
+    server_ref: Arc<ServerRef>,
+    config: AdminServerConfig,
+    access: &AccessRules,
+) -> Router {
     let health = |show: fn(&ServerRef) -> Response| {
         let server_ref = Arc::clone(&server_ref);
         get(move || async move { show(&server_ref) })
@@ -38,6 +44,7 @@ pub(crate) fn admin_routes(server_ref: Arc<ServerRef>, config: AdminServerConfig
         restores: IntervalLimiter::new(config.restore_interval),
         server_ref: Arc::clone(&server_ref),
         config,
+        has_tokens: access.tokens.is_some(),
     };
     Router::new()
         .route("/livez", health(health::liveness_probe))
@@ -91,6 +98,12 @@ async fn handle_command(
     if command.needs_serving() && !is_serving(server_ref.server_state().as_ref()) {
         return CommandResponse::error(name, StatusCode::OK, NOT_SERVING).into_response();
     }
+    if command.touches_data()
+        && !state.has_tokens
+        && let Err(response) = access::check_origin(server_ref, (&peer, request.headers()), name)
+    {
+        return response.into_response();
+    }
     let asker = RequestCredentials::from_headers(request.headers(), peer);
     if command.needs_authorization()
         && let Err(response) = access::check_root_permissions(server_ref, asker.as_ref(), name)
@@ -128,7 +141,7 @@ async fn execute_command(
         })
         .await
         .into_response(),
-        CommandAction::Serving(show) => {
+        CommandAction::Serving(show) | CommandAction::Paths(show) => {
             run_blocking(move || match state.server_ref.server_state() {
                 Some(mut facts) => CommandResponse::new(command.name(), show(&mut facts)),
                 None => CommandResponse::error(command.name(), StatusCode::OK, NOT_SERVING),

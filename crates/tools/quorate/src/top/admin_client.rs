@@ -20,7 +20,7 @@ pub(super) struct AdminClient {
 }
 
 enum AdminRoute {
-    /// With the `Authorization` header for actions.
+    /// With the `Authorization` header.
     Http(Client, String),
     /// Through the socket in this data directory.
     Local(PathBuf),
@@ -70,8 +70,9 @@ impl AdminClient {
     pub(super) fn get(&self, command: &str) -> Result<Value, String> {
         match &self.route {
             AdminRoute::Local(directory) => send_locally(directory, command, GET_TIME_MAX),
-            AdminRoute::Http(client, _) => {
-                let request = Request::get(format!("/commands/{command}"));
+            AdminRoute::Http(client, identity) => {
+                let request = Request::get(format!("/commands/{command}"))
+                    .header(header::AUTHORIZATION, identity);
                 send(client, request.body(String::new()), GET_TIME_MAX)
             }
         }
@@ -126,7 +127,9 @@ fn parse_response(status: StatusCode, body: &str) -> Result<Value, String> {
             "give a token of quorate.http.tokenFile in --token-file".to_owned()
         }
         (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, Some(error)) => {
-            format!("{error}: give an identity with all permissions on / in --auth-file")
+            format!(
+                "{error}: give an administrator of / in --auth-file, or use --local on its host"
+            )
         }
         (_, Some(error)) if error.starts_with("Unknown command") => {
             "runs ZooKeeper or an older release of Quorate, which lacks this command".to_owned()

@@ -96,7 +96,8 @@ impl ReportSource {
             return AdminClients::local(&arguments.local).map(ReportSource::AdminServers);
         }
         if !arguments.admin.is_empty() {
-            return AdminClients::new(&arguments.admin, &arguments.http, None)
+            let auth_file = arguments.auth_file.as_deref();
+            return super::admin_clients(&arguments.admin, &arguments.http, auth_file)
                 .map(ReportSource::AdminServers);
         }
         let properties = arguments.client_configuration.as_deref().map(Properties::read);
