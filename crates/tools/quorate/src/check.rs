@@ -38,14 +38,17 @@ pub(crate) fn run(arguments: &Arguments, loaded: &LoadedConfig) -> ExitCode {
     let others = of_http.map(|error| error.to_string()).chain(ports::find_port_problems(config));
     let errors = of_server.chain(others.map(|text| (BAD_CONFIG, text)));
     let codes: Vec<ExitCode> = errors.map(|(code, text)| fail(code, &text)).collect();
-    codes.first().copied().unwrap_or_else(|| {
-        if fits && mismatches.is_empty() {
-            tracing::info!("the configuration is valid");
-        } else {
-            tracing::warn!("a server would start, but not with the settings that its clients need");
-        }
-        ExitCode::SUCCESS
-    })
+    if let Some(code) = codes.first() {
+        return *code;
+    }
+    if !fits || !mismatches.is_empty() {
+        tracing::warn!("a server would start, but not with the settings that its clients need");
+    } else if workload.has_gaps {
+        tracing::warn!("the settings have no error, but it is unknown whether they suit the data");
+    } else {
+        tracing::info!("the configuration is valid");
+    }
+    ExitCode::SUCCESS
 }
 
 fn print_settings(settings: &[EffectiveSetting]) -> io::Result<()> {

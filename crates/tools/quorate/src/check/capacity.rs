@@ -53,7 +53,7 @@ pub(super) fn report(config: &Config, workload: &Workload) -> bool {
     fits
 }
 
-fn demands(Workload { data, running }: &Workload) -> Vec<(String, Estimate, &'static Limit)> {
+fn demands(Workload { data, running, .. }: &Workload) -> Vec<(String, Estimate, &'static Limit)> {
     let mut all = Vec::new();
     let mut add = |what: String, estimate: Estimate, limit: &'static Limit| {
         // A line for zero watches shows that they were checked.

@@ -16,6 +16,8 @@ use std::path::Path;
 pub(super) struct Workload {
     pub(super) data: Option<DataSize>,
     pub(super) running: Option<ServerUsage>,
+    /// Whether the check could not read the server's files, or could not ask the running server.
+    pub(super) has_gaps: bool,
 }
 
 /// The server that `--running` names.
@@ -54,8 +56,9 @@ impl<'a> RunningServer<'a> {
         Ok(RunningServer { address, port })
     }
 
-    /// Asks the server. Its description of the tree replaces `data` if that is missing or outdated.
-    fn poll(&self, data: &mut Option<DataSize>) -> Result<ServerUsage, Box<dyn Error>> {
+    /// Asks the server. Its description of the tree replaces the data if that is missing or outdated.
+    fn poll(&self, workload: &mut Workload) -> Result<ServerUsage, Box<dyn Error>> {
+        let Workload { data, has_gaps, .. } = workload;
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let mut usage =
             sockets::with_wait_notice(self.address, || runtime.block_on(self.port.poll_usage()))?;
@@ -73,6 +76,7 @@ impl<'a> RunningServer<'a> {
             *data = None;
         }
         if data.is_none() {
+            *has_gaps = true;
             runtime.block_on(self.port.poll_ephemerals(&mut usage));
             let listed = usage.ephemerals.iter().flatten();
             let ephemerals =
@@ -93,40 +97,51 @@ impl<'a> RunningServer<'a> {
 
 impl Workload {
     pub(super) fn collect(config: &Config, server: Option<&RunningServer<'_>>) -> Workload {
-        let mut data = stored_size(config);
+        let mut workload = Workload::default();
+        workload.read_files(config);
         let Some(server) = server else {
-            if data.is_some() {
+            if workload.data.is_some() {
                 tracing::info!(
                     "watches and connections are not checked: add --running HOST:PORT to ask the \
                      running server"
                 );
             }
-            return Workload { data, running: None };
+            return workload;
         };
-        let running = server.poll(&mut data).inspect_err(|error| {
-            tracing::warn!("watches and connections are not checked: {}: {error}", server.address);
-        });
-        let running = running.ok().inspect(|usage| log_omissions(&usage.omissions));
-        Workload { data, running }
-    }
-}
-
-fn stored_size(config: &Config) -> Option<DataSize> {
-    match server::estimate_stored_data(config) {
-        Ok(Some(StoredData { size, snapshot, log_entries, missing_log_dir })) => {
-            if let Some(dir) = missing_log_dir {
-                let dir = dir.display();
-                tracing::warn!("the log is not checked: {dir} is missing; correct dataLogDir");
+        match server.poll(&mut workload) {
+            Ok(usage) => {
+                log_omissions(&usage.omissions);
+                workload.running = Some(usage);
             }
-            let snapshot = snapshot.map_or("no snapshot".into(), |it| it.display().to_string());
-            let data = describe(&size);
-            tracing::info!("data: {data}, from {snapshot} and {log_entries} later log entries");
-            return Some(size);
+            Err(error) => {
+                let address = server.address;
+                tracing::warn!("watches and connections are not checked: {address}: {error}");
+                workload.has_gaps = true;
+            }
         }
-        Ok(None) => tracing::info!("data: none in {}", config.storage.data_dir.display()),
-        Err(error) => tracing::warn!("the data files are not checked: {error}"),
+        workload
     }
-    None
+
+    fn read_files(&mut self, config: &Config) {
+        match server::estimate_stored_data(config) {
+            Ok(Some(StoredData { size, snapshot, log_entries, missing_log_dir })) => {
+                if let Some(dir) = missing_log_dir {
+                    let dir = dir.display();
+                    tracing::warn!("the log is not checked: {dir} is missing; correct dataLogDir");
+                    self.has_gaps = true;
+                }
+                let snapshot = snapshot.map_or("no snapshot".into(), |it| it.display().to_string());
+                let data = describe(&size);
+                tracing::info!("data: {data}, from {snapshot} and {log_entries} later log entries");
+                self.data = Some(size);
+            }
+            Ok(None) => tracing::info!("data: none in {}", config.storage.data_dir.display()),
+            Err(error) => {
+                tracing::warn!("the data files are not checked: {error}");
+                self.has_gaps = true;
+            }
+        }
+    }
 }
 
 fn describe(DataSize { znodes, sessions, .. }: &DataSize) -> String {

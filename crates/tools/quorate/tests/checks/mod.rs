@@ -60,7 +60,15 @@ impl Fixture {
         let log = String::from_utf8(output.stderr).unwrap();
         assert!(output.status.success(), "{log}");
         let is_valid = log.ends_with("the configuration is valid\n");
-        assert_eq!(is_valid, !log.contains("does not fit"), "{log}");
+        let doubts = [
+            "does not fit",
+            "files are not checked",
+            "the log is not checked",
+            "from the running server's metrics",
+            "the tree and the ephemeral znodes are not checked",
+            "connections are not checked: 127.0.0.1",
+        ];
+        assert_eq!(is_valid, !doubts.iter().any(|doubt| log.contains(doubt)), "{log}");
         let listed = String::from_utf8(output.stdout).unwrap();
         assert!(listed.lines().all(|line| line.contains('=') && line.contains(" # ")), "{listed}");
         log
