@@ -11,7 +11,7 @@ use registry::RegistrySnapshot;
 use std::fmt::Display;
 use std::fs::{self, File, TryLockError};
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
@@ -31,7 +31,8 @@ impl DataDir {
     /// Locks the directory until the file is closed.
     pub(crate) fn lock(&self) -> io::Result<File> {
         let path = self.0.join(LOCK_FILE);
-        let file = File::options().create(true).truncate(false).write(true).open(path)?;
+        let file =
+            File::options().create(true).truncate(false).write(true).mode(0o660).open(path)?;
         match file.try_lock() {
             Ok(()) => Ok(file),
             Err(TryLockError::WouldBlock) => Err(io::Error::other(

@@ -19,8 +19,8 @@ use clap::Args;
 use config::ConfigSources;
 use std::ffi::OsString;
 use std::fs;
-use std::io;
-use std::os::unix::fs::{MetadataExt, lchown};
+use std::io::{self, Write};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, lchown};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
@@ -313,7 +313,10 @@ fn write_if_missing(path: &Path, text: &str) -> Result<(), String> {
             return Ok(());
         }
         path.parent().map_or(Ok(()), fs::create_dir_all)?;
-        fs::write(path, text)
+        // `zoo.cfg` may have passwords, and the umask belongs to the user's command.
+        let mut file =
+            fs::File::options().write(true).create(true).truncate(true).mode(0o660).open(path)?;
+        file.write_all(text.as_bytes())
     };
     write().map_err(|error: io::Error| format!("{}: {error}", path.display()))
 }
