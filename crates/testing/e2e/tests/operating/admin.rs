@@ -327,6 +327,8 @@ pub(crate) fn kept_snapshot(data_dir: &Path) -> Result<Vec<u8>> {
 #[test]
 fn a_restore_keeps_what_it_replaces() -> Result<()> {
     let (server, admin) = start(OURS)?;
+    // The admin port opens before the server serves.
+    drop(Client::open(server.address())?);
     let taken = snapshot(admin)?;
     drop(client(server.address())?);
     let before = nodes(server.address())?;

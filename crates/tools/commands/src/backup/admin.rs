@@ -92,7 +92,9 @@ fn explain_failure(status: StatusCode, body: &str) -> String {
         StatusCode::UNAUTHORIZED if body.contains("token") => "give a valid token in --token-file",
         StatusCode::FORBIDDEN if body.contains("Host header") => body.trim_end(),
         StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
-            "give the identity of an administrator of / in --auth-file, or use --local on its host"
+            "give an administrator of / in --auth-file. From another host, Quorate also needs \
+             --token-file or a client certificate, unless that is the superuser with the right \
+             password. Or use --local on the server's host"
         }
         StatusCode::SERVICE_UNAVAILABLE => "admin.snapshot.enabled is false on this server",
         StatusCode::INTERNAL_SERVER_ERROR if said.contains("tree changed") => "no snapshot",

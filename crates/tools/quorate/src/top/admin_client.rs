@@ -128,7 +128,7 @@ fn parse_response(status: StatusCode, body: &str) -> Result<Value, String> {
         }
         (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, Some(error)) => {
             format!(
-                "{error}: give an administrator of / in --auth-file, or use --local on its host"
+                "{error}: check --auth-file and --token-file, or use --local on the server's host"
             )
         }
         (_, Some(error)) if error.starts_with("Unknown command") => {
