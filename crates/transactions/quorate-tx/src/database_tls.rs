@@ -25,6 +25,7 @@ impl TlsParameters {
         let (mut root, mut checks_name, mut rest) = (None, true, Vec::new());
         for option in options.split(separator) {
             match option.split_once('=') {
+                Some(("sslrootcert", "system")) => rest.push("sslmode=require"),
                 Some(("sslrootcert", file)) => root = Some(PathBuf::from(file)),
                 // The certificate is always verified, even with `require`.
                 Some(("sslmode", mode @ ("verify-ca" | "verify-full"))) => {
@@ -58,6 +59,16 @@ pub(crate) fn tls_config(root: Option<&Path>) -> Result<ClientConfig, String> {
         Some(path) => open_client(options_trusting(path)),
         None => config_with_system_roots().map_err(|error| error.to_string()),
     }
+}
+
+/// Adds the remedy to the text of an error, if the database has a private CA. Other clients do not
+/// verify the certificate with `require`, so a URL that works with them often names no CA.
+pub(crate) fn with_certificate_advice(error: String) -> String {
+    // The database libraries keep only the text of the TLS library's error.
+    if error.contains("UnknownIssuer") {
+        return format!("{error}: name the database's CA in the URL, with sslrootcert=FILE");
+    }
+    error
 }
 
 /// The file may hold a database's own certificate, which must not be trusted as an issuer.
@@ -103,6 +114,7 @@ mod tests {
                 "postgres://a@h/b?sslmode=require&connect_timeout=3",
                 Some("/ca.pem"),
             ),
+            ("postgres://a@h/b?sslrootcert=system", "postgres://a@h/b?sslmode=require", None),
             ("postgres://a:p?w@h/b?sslrootcert=ca.pem", "postgres://a:p?w@h/b", Some("ca.pem")),
             ("host=h sslrootcert=ca.pem dbname=b", "host=h dbname=b", Some("ca.pem")),
             ("host=h password='a  b'", "host=h password='a  b'", None),

@@ -6,6 +6,7 @@ use super::dialect::{
 };
 use super::{MariaDbConnection, MariaDbDriver, identity, tables, variable_value};
 use crate::ResourceFailure;
+use crate::database_tls::with_certificate_advice;
 use crate::pool::{DatabaseDriver, DatabaseError, TextRows};
 use futures_core::future::BoxFuture;
 use mysql_async::prelude::Queryable;
@@ -142,7 +143,7 @@ fn classify_error(error: &Error) -> DatabaseError {
     let Error::Server(error) = error else {
         return DatabaseError {
             code: String::new(),
-            failure: ResourceFailure::Unclear(error.to_string()),
+            failure: ResourceFailure::Unclear(with_certificate_advice(error.to_string())),
         };
     };
     let mut text = format!("{} ({})", error.message, error.code);

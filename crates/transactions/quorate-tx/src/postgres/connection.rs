@@ -2,6 +2,7 @@
 
 use super::{IDENTITY_QUERY, PostgresDriver, branch};
 use crate::ResourceFailure;
+use crate::database_tls::with_certificate_advice;
 use crate::error::{ENDED_EARLY, error_chain};
 use crate::pool::{DatabaseDriver, DatabaseError, TextRows, first_value};
 use futures_core::future::BoxFuture;
@@ -128,7 +129,7 @@ fn classify_error(error: &tokio_postgres::Error) -> DatabaseError {
     let Some(reason) = error.as_db_error() else {
         return DatabaseError {
             code: String::new(),
-            failure: ResourceFailure::Unclear(error_chain(error)),
+            failure: ResourceFailure::Unclear(with_certificate_advice(error_chain(error))),
         };
     };
     let code = reason.code().code();
