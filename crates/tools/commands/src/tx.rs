@@ -17,7 +17,7 @@ use bulk::{RestoredArguments, SelectionFlags};
 use clap::{Args, Subcommand};
 use databases::ConfiguredDatabases;
 use operate::TxOperatorCommands;
-use quorate_tx::{Coordinator, CoordinatorBuilder};
+use quorate_tx::{Coordinator, CoordinatorBuilder, CoordinatorSession};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -270,6 +270,9 @@ impl Command {
         }
         let tool = self.place().operator_tool("quorate tx", policy).await?;
         let result = self.operate(&tool).await;
+        if matches!((self, &result), (Command::List { .. }, Ok(true))) {
+            warn_if_root_is_unused(&tool.coordinator.session()).await;
+        }
         let has_databases = tool.has_databases;
         tool.close().await;
         let is_clean = result?;
@@ -308,6 +311,19 @@ impl Command {
     }
 }
 
+/// A mistyped root has nothing in doubt either. The commands of operators leave no lease behind.
+async fn warn_if_root_is_unused(session: &CoordinatorSession) {
+    let Ok((client, _)) = session.client(ROOT_CHECK_MAX).await else { return };
+    let root = session.root();
+    for child in ["leases", "outcomes"] {
+        let stat = client.exists(&format!("{root}/{child}")).await;
+        if !matches!(stat, Ok(Some(stat)) if stat.cversion == 0) {
+            return;
+        }
+    }
+    eprintln!("quorate: warning: no transaction server has used {root} yet: check --root");
+}
+
 impl StuckStepArguments {
     async fn apply(&self, tool: &TxOperatorCommands, action: StuckStepAction) -> Result<bool> {
         if let (Some(id), Some(step)) = (&self.id, &self.step) {
@@ -316,3 +332,5 @@ impl StuckStepArguments {
         self.selection.apply(tool, BulkAction::Step(action), self.yes).await
     }
 }
+
+const ROOT_CHECK_MAX: Duration = Duration::from_secs(5);

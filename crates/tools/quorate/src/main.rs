@@ -184,7 +184,7 @@ fn run(command: Command) -> ExitCode {
         #[cfg(feature = "transactions")]
         Command::Tx(arguments) if arguments.is_server() => {
             serve::raise_file_limit();
-            with_log("warn,web=info,tls=info", || serve_transactions(&arguments))
+            with_log("warn,web=info,tls=info,znode_acls=info", || serve_transactions(&arguments))
         }
         #[cfg(feature = "transactions")]
         Command::Tx(arguments) => commands::tx::run(&arguments),

@@ -100,6 +100,15 @@ fn an_empty_list_of_databases_is_no_all_clear() {
 }
 
 #[test]
+fn a_list_warns_of_a_root_that_no_server_has_used() {
+    let fixture = Fixture::new();
+    for _ in 0..2 {
+        let (_, text) = fixture.run("tx list ENSEMBLE --no-databases --root /typo");
+        assert!(text.contains("no transaction server has used /typo"), "{text}");
+    }
+}
+
+#[test]
 fn a_failed_login_is_reported_as_such() {
     let fixture = Fixture::new();
     for line in [
