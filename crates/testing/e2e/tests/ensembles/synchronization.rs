@@ -69,12 +69,16 @@ fn write(ensemble: &Ensemble, n: usize, names: &str, count: usize) -> Result<()>
     Ok(())
 }
 
-/// Kills a member once it has caught up with the leader.
+/// Kills a member once its log has the leader's last transaction. A member may apply a transaction
+/// before it has logged it, so the zxid that it reports does not show that.
 fn kill_when_equal(ensemble: &mut Ensemble, n: usize, leader: usize) -> Result<()> {
-    let zxid = |n| raw::four_letter_field(ensemble.address(n), "srvr", "Zxid: ");
     let (mut own, mut leaders) = (String::new(), String::new());
     wait_within(SERVE_TIME_MAX, "the zxids are equal", || {
-        (own, leaders) = (zxid(n)?, zxid(leader)?);
+        let log = fs::read(newest_log(&ensemble.data_directory(n))?)?;
+        // The member may be in the middle of a write.
+        let Ok((last, _)) = last_record(&log) else { return Ok(false) };
+        own = format!("{:#x}", last.zxid);
+        leaders = raw::four_letter_field(ensemble.address(leader), "srvr", "Zxid: ")?;
         Ok(own == leaders)
     })
     .with_context(|| format!("member {} is at {own:?}, and the leader at {leaders:?}", n + 1))?;
@@ -92,8 +96,8 @@ fn newest_log(directory: &Path) -> Result<PathBuf> {
     logs.max_by_key(zxid).context("no log")
 }
 
-/// The payload of the last record in a log, and the position where the record ends.
-fn last_record(log: &[u8]) -> Result<(&[u8], usize)> {
+/// The header of the last record in a log, and the position where the record ends.
+fn last_record(log: &[u8]) -> Result<(TxnHeader, usize)> {
     const HEADER: usize = 16;
     let (mut at, mut last) = (HEADER, None);
     while let Some(head) = log.get(at..at + 12) {
@@ -103,15 +107,15 @@ fn last_record(log: &[u8]) -> Result<(&[u8], usize)> {
         at += 12 + len + 1;
         last = Some(payload);
     }
-    Ok((last.context("no record")?, at))
+    let record = TxnRecord::decode(last.context("no record")?);
+    Ok((record.map_err(|error| anyhow::anyhow!("{error}"))?.header, at))
 }
 
 /// Appends a transaction that no other member has to the log of a member that is down.
 fn log_one_more(ensemble: &Ensemble, n: usize, path: &str) -> Result<()> {
     let log = newest_log(&ensemble.data_directory(n))?;
     let bytes = fs::read(&log)?;
-    let (payload, end) = last_record(&bytes)?;
-    let before = TxnRecord::decode(payload).map_err(|error| anyhow::anyhow!("{error}"))?.header;
+    let (before, end) = last_record(&bytes)?;
     let txn = Txn::Create(CreateTxn {
         kind: CreateKind::Create,
         path: path.into(),
