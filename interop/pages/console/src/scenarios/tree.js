@@ -97,7 +97,9 @@ export async function searches(operator) {
 export async function showsLargestSubtrees(operator) {
   await operator.tab("Largest subtrees").click();
   await operator.button("Count").click();
-  const [first, second] = await operator.rows("Largest subtrees");
+  const rows = await operator.rows("Largest subtrees");
+  // Only some scenarios have locks.
+  const [first, second] = rows.filter((row) => !["locks", "elections"].includes(row.Subtree));
   assert.deepEqual([first.Subtree, first.Znodes], ["queue", "1,001"]);
   assert.deepEqual([second.Subtree, second.Znodes], ["app", "9"]);
   await operator.audit();
