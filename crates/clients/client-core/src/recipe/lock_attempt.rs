@@ -41,6 +41,8 @@ pub struct LockAttempt {
     session: Option<i64>,
     /// This entry's znode, once it is known.
     own: Option<OwnLockZnode>,
+    /// The znodes that a create with an unknown outcome may have left, and that are yet to check.
+    orphans: Vec<String>,
     /// The part of the queue that was requested by the listing now in flight.
     listing: Option<ListingScope>,
     /// Whether the caller cancelled the attempt while it was unknown whether the znode exists.
@@ -120,6 +122,7 @@ impl LockAttempt {
             stage: AttemptStage::Entering,
             session: None,
             own: None,
+            orphans: Vec::new(),
             listing: None,
             is_stopped: false,
             is_session_in_doubt: false,
@@ -300,6 +303,9 @@ impl Recipe for LockAttempt {
             RecipeInput::Answered(ask::LIST, outcome) => self.on_listed(outcome, out),
             RecipeInput::Answered(ask::SYNC, outcome) if self.stage != AttemptStage::Over => {
                 self.on_synced(outcome, out);
+            }
+            RecipeInput::Answered(ask::DELETE, outcome) if !self.orphans.is_empty() => {
+                self.on_orphan(outcome, out);
             }
             RecipeInput::Answered(ask::DELETE, outcome) => self.on_deleted(outcome, out),
             RecipeInput::Answered(ask::RIVAL, outcome) if self.stage == AttemptStage::Waiting => {

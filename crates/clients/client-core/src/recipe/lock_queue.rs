@@ -6,6 +6,8 @@
 //! entry's znodes with consecutive numbers, and one deletes them. The entry thus has the same place
 //! in every recipe's view of the queue, which rules out a deadlock.
 
+use std::collections::BTreeSet;
+
 /// The naming scheme of the znodes. Programs of Curator and kazoo see only their own scheme.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum NamingScheme {
@@ -178,6 +180,26 @@ impl LockQueueEntry {
             return Some(format!("{}{:010}", self.create_path(), number - offset));
         }
         Some(self.child(name))
+    }
+
+    /// The companions that are named by a number alone, and whose entry's other znodes are gone. If
+    /// this entry has such a companion, only the owner shows whether one of them is its own.
+    pub(super) fn orphaned_companions(&self, names: &[String]) -> Vec<String> {
+        if !self.companions.iter().any(String::is_empty) {
+            return Vec::new();
+        }
+        let sequential = names.iter().filter_map(|name| wire::split_sequential(name));
+        let numbers: BTreeSet<i32> = sequential.map(|(_, number)| number).collect();
+        let mut orphans = Vec::new();
+        for name in names {
+            if let Some(("", number)) = wire::split_sequential(name)
+                && !numbers.contains(&number.wrapping_sub(1))
+                && !numbers.contains(&number.wrapping_sub(2))
+            {
+                orphans.push(name.clone());
+            }
+        }
+        orphans
     }
 
     /// The sequence number in the path of the created znode; `None` if the counter has overflowed.

@@ -94,6 +94,38 @@ fn a_reader_deletes_its_last_znode_unless_another_session_has_that_name() {
     }
 }
 
+/// The reader has lost the response to its create, and another client has deleted the two znodes
+/// that have its unique prefix.
+#[test]
+fn a_reader_deletes_a_last_znode_whose_number_it_never_learned() {
+    for (owner, expected) in [(5, &["/l/0000000009"][..]), (6, &[])] {
+        let entry = LockQueueEntry::for_all_libraries("/l", LockMode::Read, 7);
+        let mut attempt = LockAttempt::new(entry, Bytes::new(), Acl::open());
+        let mut outputs = Vec::new();
+        attempt.handle(RecipeInput::Connected(5), &mut outputs);
+        attempt.handle(RecipeInput::Begun, &mut outputs);
+        let RecipeOutput::Ask(create, _) = outputs.remove(0) else { panic!("{outputs:?}") };
+        attempt.handle(RecipeInput::Answered(create, Err(Error::Unknown)), &mut outputs);
+        attempt.handle(RecipeInput::Stopped, &mut outputs);
+
+        let names = ["_c_x-__READ__0000000004", "0000000006", "0000000009"].map(str::to_owned);
+        let mut deleted = Vec::new();
+        while let Some(RecipeOutput::Ask(id, request)) = outputs.pop() {
+            let reply = if let Request::Exists { .. } = request {
+                Reply::Exists(Some(Stat { ephemeral_owner: owner, ..Stat::default() }))
+            } else if let Request::Write(MultiWriteOp::Delete { path, .. }) = request {
+                deleted.push(path);
+                Reply::Done
+            } else {
+                Reply::Children(names.iter().cloned().collect())
+            };
+            attempt.handle(RecipeInput::Answered(id, Ok(reply)), &mut outputs);
+        }
+        assert_eq!(deleted, expected, "owner {owner}");
+        assert!(matches!(outputs[..], [RecipeOutput::Tell(RecipeUpdate::Left)]), "{outputs:?}");
+    }
+}
+
 /// If all waiters watched the holder, every release would wake all of them.
 #[test]
 fn a_waiter_watches_only_its_predecessor() {

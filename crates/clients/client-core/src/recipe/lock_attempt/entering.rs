@@ -3,7 +3,7 @@
 use super::super::exactly_once::unwrap_multi_error;
 use super::super::{LossReason, NamingScheme, RecipeOutput, RecipeUpdate};
 use super::{AttemptStage, LockAttempt, OwnLockZnode, ask, atomic_request};
-use crate::{ChildNames, Error, MultiWriteOp, OpResult, Reply, Request, ZnodeMode};
+use crate::{ANY_VERSION, ChildNames, Error, MultiWriteOp, OpResult, Reply, Request, ZnodeMode};
 use bytes::Bytes;
 use wire::ErrorCode;
 
@@ -109,15 +109,44 @@ impl LockAttempt {
     /// connections has either been applied or never will be.
     pub(super) fn find_own_znode(&mut self, names: &ChildNames, out: &mut Vec<RecipeOutput>) {
         let Some(path) = names.iter().find_map(|name| self.entry.own_path_from(&name)) else {
-            if self.is_stopped {
-                return self.end(RecipeUpdate::Left, out);
-            }
-            return self.create_and_list(out);
+            self.orphans = self.entry.orphaned_companions(&names.to_vec());
+            return self.check_next_orphan(out);
         };
         self.wait_with_znode(&path, 0, out);
         if self.stage == AttemptStage::Waiting {
             self.watch_own(ask::OWN, out);
             self.list_relevant_children(out);
+        }
+    }
+
+    /// The create may have succeeded, and another client may have deleted all znodes that have the
+    /// unique prefix. Once no orphan is left, the attempt begins again.
+    fn check_next_orphan(&mut self, out: &mut Vec<RecipeOutput>) {
+        match self.orphans.last() {
+            Some(name) => {
+                let request = Request::Exists { path: self.entry.child(name), watch: None };
+                out.push(RecipeOutput::Ask(ask::DELETE, request));
+            }
+            None if self.is_stopped => self.end(RecipeUpdate::Left, out),
+            None => self.create_and_list(out),
+        }
+    }
+
+    /// Handles the response to the check of an orphan, or to its deletion.
+    pub(super) fn on_orphan(&mut self, outcome: Result<Reply, Error>, out: &mut Vec<RecipeOutput>) {
+        let Some(name) = self.orphans.last() else { return };
+        match outcome {
+            Ok(Reply::Exists(Some(stat))) if Some(stat.ephemeral_owner) == self.session => {
+                let op =
+                    MultiWriteOp::Delete { path: self.entry.child(name), version: ANY_VERSION };
+                out.push(RecipeOutput::Ask(ask::DELETE, Request::Write(op)));
+            }
+            Ok(_) | Err(Error::Refused(ErrorCode::NoNode)) => {
+                self.orphans.pop();
+                self.check_next_orphan(out);
+            }
+            Err(Error::Unknown | Error::ConnectionLost) => self.check_next_orphan(out),
+            Err(error) => self.clean_up_and_fail(error.into(), out),
         }
     }
 }
