@@ -108,7 +108,7 @@ impl HealthAssessment {
             }
             return Some(advice);
         }
-        let lost = running.ids_where(|status| status.is_vote_suspended);
+        let lost = running.ids_where(has_had_data);
         if running.are_all_empty() && recovery.is_none() && !lost.is_empty() {
             return Some(format!(
                 "No member has data, and the members {} have had some. Put their volumes back, or \
@@ -166,6 +166,12 @@ impl<'a> RunningVoters<'a> {
     fn are_all_awaiting_init(&self) -> bool {
         !self.0.is_empty() && self.0.values().all(|status| status.awaits_init)
     }
+}
+
+/// Whether an empty member is known to have lost its data. With the other engines than ZAB, a new
+/// member that waits for `quorate init` has no vote either.
+fn has_had_data(status: &MemberStatus) -> bool {
+    status.is_vote_suspended && (status.engine.as_deref() == Some("zab") || !status.awaits_init)
 }
 
 /// The advice if a voter refuses a peer, or is refused by one.

@@ -186,6 +186,20 @@ fn the_next_step_says_how_members_that_have_all_lost_their_data_start_anew() {
 }
 
 #[test]
+fn new_raft_members_that_await_init_have_lost_no_data() {
+    let new = |id| MemberStatus {
+        engine: Some("raft".to_owned()),
+        is_empty: true,
+        is_vote_suspended: true,
+        awaits_init: true,
+        ..member(id, "", 3)
+    };
+    let state = polled([1, 2, 3].map(new).map(Some));
+    let advice = super::EnsembleStatus::of(&state, 0).next_step.unwrap();
+    assert!(advice.contains("quorate init"), "{advice}");
+}
+
+#[test]
 fn the_next_step_names_a_failed_disk() {
     let alarms = vec![Alarm { name: "disk_failure".to_owned(), message: "full".to_owned() }];
     let state = polled([Some(member(1, "", 3)), Some(MemberStatus { alarms, ..member(2, "", 3) })]);
