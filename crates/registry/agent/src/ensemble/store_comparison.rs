@@ -49,20 +49,20 @@ impl EnsembleClient {
     /// Fails unless this agent's ensemble has the keys of its datacenter.
     pub(crate) async fn require_chosen_store(&self) -> Result<(), EnsembleError> {
         let session = self.connected_client().await?.identity().session_id;
-        let mut verdicts = self.0.store_verdict.subscribe();
-        if !is_for_session(verdicts.borrow().as_ref(), session) {
+        let mut verdict = self.0.store_verdict.borrow().clone();
+        if !is_for_session(verdict.as_ref(), session) {
             self.0.needs_store_verdict.notify_one();
+            let mut verdicts = self.0.store_verdict.subscribe();
+            let current = verdicts.wait_for(|verdict| is_for_session(verdict.as_ref(), session));
+            let Ok(Ok(current)) = timeout(VERDICT_MAX, current).await else {
+                let why = "this agent has not compared its store with the other agents' yet";
+                return Err(EnsembleError::NoServer(why.to_owned()));
+            };
+            verdict.clone_from(&current);
         }
-        let current = verdicts.wait_for(|verdict| is_for_session(verdict.as_ref(), session));
-        let Ok(Ok(verdict)) = timeout(VERDICT_MAX, current).await else {
-            let why = "this agent has not compared its store with the other agents' yet";
-            return Err(EnsembleError::NoServer(why.to_owned()));
-        };
-        match &*verdict {
-            Some(StoreVerdict { refusal: Some(why), .. }) => {
-                Err(EnsembleError::OtherStore(why.clone()))
-            }
-            Some(_) | None => Ok(()),
+        match verdict.and_then(|verdict| verdict.refusal) {
+            Some(why) => Err(EnsembleError::OtherStore(why)),
+            None => Ok(()),
         }
     }
 }
