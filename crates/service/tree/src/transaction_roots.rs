@@ -75,7 +75,8 @@ impl Tree {
     #[must_use]
     pub fn idempotency_keys(&self, root: &str) -> BTreeSet<String> {
         let mut paths = BTreeSet::new();
-        for store in KEY_STORES {
+        let of_sagas = SAGA_KINDS.map(|kind| format!("/{kind}/ended"));
+        for store in of_sagas.into_iter().chain(["/keys".to_owned()]) {
             let Some(node) = self.find(&format!("{root}{store}")) else { continue };
             for bucket in self.children(node) {
                 let Some(bucket_node) = self.child(node, bucket) else { continue };
@@ -111,4 +112,3 @@ const DOMAIN_LENGTH: usize = 8;
 /// Characters that `quorate-tx` accepts in a domain.
 const DOMAIN_ALPHABET: &[u8] = b"abcdefghijkmnpqrstuvwxyz23456789";
 const SAGA_KINDS: [&str; 3] = ["sagas", "messages", "dtm"];
-const KEY_STORES: [&str; 4] = ["/keys", "/sagas/ended", "/messages/ended", "/dtm/ended"];
