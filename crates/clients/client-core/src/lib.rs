@@ -21,7 +21,6 @@
 mod chroot;
 mod config;
 mod connect_string;
-mod deprecated;
 mod error;
 mod frames;
 mod hosts;
@@ -36,7 +35,6 @@ mod watches;
 pub use chroot::Chroot;
 pub use config::{Config, FRAME_SIZE_MAX_DEFAULT, SessionIdentity};
 pub use connect_string::{ConnectString, ConnectStringError, DEFAULT_PORT, HOSTS_MAX, Host};
-pub use deprecated::*;
 pub use error::Error;
 pub use frames::{FrameError, FrameReceiveBuffer};
 pub use names::ChildNames;

@@ -58,7 +58,6 @@ mod call;
 mod client;
 mod clock;
 mod create;
-mod deprecated;
 mod driver;
 mod error;
 mod handle;
@@ -78,9 +77,6 @@ mod watch;
 
 /// The TLS settings, for [`Builder::tls`].
 pub mod tls {
-    #[doc(hidden)]
-    #[expect(deprecated, reason = "programs for earlier releases use these names")]
-    pub use ::tls::{Format, Online, Password, Store};
     pub use ::tls::{
         KeyOrTrustStore, Options, PasswordSource, RevocationCheckMode, StoreFormat, Version,
     };
@@ -95,7 +91,6 @@ pub use client_core::{
     NamingScheme, OpResult, ReadOp, ReadResult, SessionIdentity, State, ZnodeMode,
 };
 pub use create::{CreateBuilder, CreatedZnode};
-pub use deprecated::*;
 pub use error::{Error, if_there};
 pub use properties::Properties;
 pub use recipe::barrier::{Barrier, DoubleBarrier, EnteredBarrier};

@@ -22,7 +22,6 @@
 mod agents;
 mod balancing;
 mod definition;
-mod deprecated;
 mod error;
 mod http;
 mod instance;
@@ -35,7 +34,6 @@ mod watcher;
 
 pub use balancing::BalancingPolicy;
 pub use definition::ServiceDefinition;
-pub use deprecated::*;
 pub use error::Error;
 pub use instance::Instance;
 pub use instance_cache::Instances;

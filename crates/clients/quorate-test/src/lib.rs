@@ -19,12 +19,10 @@
 //! and delay, hold back or lose responses. All functions in this crate can be called with or
 //! without an async runtime.
 
-mod deprecated;
 mod ensemble;
 mod network;
 mod server;
 
-pub use deprecated::*;
 pub use ensemble::Ensemble;
 pub use network::FaultProxy;
 pub use server::Server;

@@ -114,7 +114,7 @@ pub enum SlotKind {
     Item,
     /// A control entry that is internal to the engine and has no position in the total order.
     Control,
-    /// Consecutive entries of the total order, as [`Items`](crate::Items).
+    /// Consecutive entries of the total order, as an [`ItemBatch`](crate::ItemBatch).
     Items,
 }
 

@@ -4,8 +4,7 @@
 //! durable, in proposal order, and without gaps.
 
 use crate::contract::{Input, Output, Proposal};
-#[allow(deprecated)]
-use crate::engine::{Engine, Membership, Reads, Truths};
+use crate::engine::Engine;
 use crate::record::Record;
 use crate::view::{RejectionReason, ServingRole, UndeliveredOutcome};
 use base::{Lsn, Machine, Time, Zxid};
@@ -101,16 +100,7 @@ impl Machine for StandaloneEngine {
     }
 }
 
-impl Engine for StandaloneEngine {
-    #[allow(deprecated)]
-    const TRUTHS: Truths = Truths {
-        name: "solo",
-        primary_order: true,
-        fifo_links: false,
-        membership: Membership::Alone,
-        reads: Reads::Always,
-    };
-}
+impl Engine for StandaloneEngine {}
 
 #[cfg(test)]
 mod tests {

@@ -68,13 +68,6 @@ pub enum ServingRole {
     Silent,
 }
 
-impl ServingRole {
-    /// The member has no quorum.
-    #[deprecated(note = "renamed to `WithoutQuorum`")]
-    #[allow(non_upper_case_globals)]
-    pub const Apart: ServingRole = ServingRole::WithoutQuorum;
-}
-
 /// The consistency level of a read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadLevel {

@@ -65,7 +65,6 @@ mod admission;
 mod ballot;
 mod config;
 mod core;
-mod deprecated;
 mod election;
 mod engine;
 mod follower;
@@ -87,7 +86,6 @@ mod view;
 
 pub use ballot::{Ballot, HighestVote};
 pub use config::{CHOSEN, Config, HISTORY, NODE, PersistedState, ROUND};
-pub use deprecated::*;
 pub use engine::Paxos;
 pub use frames::{DurabilityClaim, durability_claims};
 pub use leader::ReplicationState;

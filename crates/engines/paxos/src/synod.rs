@@ -55,7 +55,6 @@
 
 mod acceptor;
 mod config;
-mod deprecated;
 mod learner;
 mod member;
 mod message;
@@ -65,7 +64,6 @@ mod proposer;
 mod tests;
 
 pub use config::{Config, ConfigError};
-pub use deprecated::*;
 pub use member::Synod;
 pub use message::{BODY_SIZE_MAX, DurableRecord, Message, VALUE_SIZE_MAX, Vote};
 

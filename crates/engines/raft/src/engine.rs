@@ -480,13 +480,4 @@ impl Machine for Raft {
     }
 }
 
-impl Engine for Raft {
-    #[allow(deprecated)]
-    const TRUTHS: broadcast::Truths = broadcast::Truths {
-        name: "raft",
-        primary_order: true,
-        fifo_links: true,
-        membership: broadcast::Membership::ByEntry,
-        reads: broadcast::Reads::QuorumRound,
-    };
-}
+impl Engine for Raft {}

@@ -55,7 +55,6 @@ mod admission;
 mod candidate;
 mod config;
 mod core;
-mod deprecated;
 mod engine;
 mod follower;
 mod frames;
@@ -72,7 +71,6 @@ mod view;
 mod tests;
 
 pub use config::{Config, HISTORY, PersistedState, TERM, VOTE, VOTE_TERM};
-pub use deprecated::*;
 pub use engine::Raft;
 pub use frames::{DurabilityClaim, durability_claims};
 pub use progress::ReplicationState;

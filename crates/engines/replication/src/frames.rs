@@ -7,11 +7,9 @@
 //! Decoders never panic. They allocate memory only for bytes that have been received, not for the
 //! size that a length field claims.
 
-mod deprecated;
 
 use bytes::{Buf, BufMut, Bytes};
 use crc32c::crc32c;
-pub use deprecated::*;
 
 /// Appends a frame with this body.
 pub fn put_frame(out: &mut Vec<u8>, put: impl FnOnce(&mut Vec<u8>)) {

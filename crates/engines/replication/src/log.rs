@@ -18,11 +18,9 @@
 //! The last configuration in the log is in force, committed or not (dissertation, section 4.1).
 
 mod consistency;
-mod deprecated;
 mod entry;
 mod snapshots;
 
-pub use deprecated::*;
 pub use entry::{ENTRY_OVERHEAD, Entry, EntryPayload};
 
 use crate::base_candidates::CompactionPoints;

@@ -1,6 +1,5 @@
 //! Decodes the messages that Raft, Paxos and Totem have in common, for traces and the laboratory.
 
-mod deprecated;
 
 use crate::EngineMessage;
 use crate::frames::split_frames;
@@ -9,7 +8,6 @@ use crate::log::{Entry, EntryPayload};
 use crate::reads::ReadIndexMessage;
 use base::NodeId;
 use bytes::Bytes;
-pub use deprecated::*;
 use trace::view::{MessageDescription, comma_separated};
 
 /// Decodes the frames in `bytes`. This function decodes control frames itself, and passes the

@@ -103,7 +103,6 @@ mod commit;
 mod config;
 mod confirmations;
 mod contract;
-mod deprecated;
 mod frames;
 mod gather;
 mod message;
@@ -122,7 +121,6 @@ mod token_hold;
 
 pub use config::{Config, RingTimeouts, SizeLimits};
 pub use contract::{DeliveredMessage, DiagnosticEvent, Input, Output};
-pub use deprecated::*;
 pub use metrics::RingMetrics;
 pub use packing::DeliveryGuarantee;
 pub use ring::Ring;

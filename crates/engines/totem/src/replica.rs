@@ -31,7 +31,6 @@ mod admission;
 mod announcements;
 mod chosen_history;
 mod config;
-mod deprecated;
 mod epochs;
 mod feed;
 mod frames;
@@ -54,7 +53,6 @@ mod udp_probes;
 mod view;
 
 pub use config::{Config, EPOCH, HISTORY, PersistedState, RECEIVED_STATE, RING, Transport};
-pub use deprecated::*;
 pub use frames::fuzz_round_trip;
 pub use replication::{ConfigFileSummary, MembershipStatus, SettingDifference};
 pub use settings::SettingsSource;

@@ -26,7 +26,6 @@
 mod admission;
 mod config;
 mod core;
-mod deprecated;
 mod dropped_txns;
 mod election;
 mod engine;
@@ -54,7 +53,6 @@ mod tests;
 pub use config::{
     ACCEPTED_EPOCH, CURRENT_EPOCH, Config, DiskLogSyncLimit, PersistedState, ZabLimits,
 };
-pub use deprecated::*;
 pub use engine::Zab;
 pub use forced_recovery::RECOVERY_EPOCHS_SKIPPED;
 pub use identity::ENSEMBLE_ID;

@@ -7,7 +7,6 @@
 //! - It never reads a clock or a source of entropy. The driver passes both in as values, so the
 //!   same seed reproduces the same run.
 
-mod deprecated;
 mod host;
 mod ids;
 mod machine;
@@ -15,7 +14,6 @@ mod rng;
 mod time;
 mod timers;
 
-pub use deprecated::*;
 pub use host::resolvable_host;
 pub use ids::{ConnectionId, Lsn, NodeId, SessionId, Zxid};
 pub use machine::Machine;

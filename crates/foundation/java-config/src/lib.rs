@@ -17,7 +17,6 @@
 //! - No input causes a panic, and memory use is proportional to the input. There is no size limit:
 //!   callers must bound the input.
 
-mod deprecated;
 mod edit;
 mod encoding;
 mod entries;
@@ -25,7 +24,6 @@ mod escapes;
 mod flags;
 pub mod tls;
 
-pub use deprecated::*;
 pub use edit::{end_last_line, without_entries, write_entry};
 pub use encoding::{DecodedText, InvalidUtf16, as_utf_8, decode, for_zookeeper};
 pub use entries::{LogicalLine, entries, split};

@@ -5,9 +5,7 @@
 //! settings. This module has no cryptography and does no I/O, so that a program can parse the
 //! settings without that crate.
 
-mod deprecated;
 
-pub use deprecated::*;
 use std::fmt;
 use std::path::PathBuf;
 

@@ -12,7 +12,6 @@
 //! - There is no global state, so one simulation can run many servers.
 //! - No metric name is declared twice.
 
-mod deprecated;
 mod distribution;
 mod gauges;
 mod number;
@@ -23,7 +22,6 @@ mod table;
 mod traffic;
 mod view;
 
-pub use deprecated::*;
 pub use distribution::Distribution;
 pub use gauges::{AlarmGauges, Gauges, LeaderGauges, QuotaGauges, TotemRingGauges};
 pub use number::java_double;

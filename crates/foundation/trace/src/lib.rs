@@ -8,14 +8,12 @@
 //! - No event carries znode data or credentials.
 
 mod audit;
-mod deprecated;
 mod ensemble;
 mod notice;
 mod refusal;
 pub mod view;
 
 pub use audit::{Actor, AuditRecord, Operation, Outcome};
-pub use deprecated::*;
 pub use ensemble::{EnsembleEvent, SyncMethod};
 pub use notice::OperatorNotice;
 pub use refusal::{KEEP_DATA, Refusal, RefusalReason};

@@ -1,9 +1,7 @@
 //! Messages and roles as data, for traces and the laboratory. Each protocol converts its own
 //! messages and roles to these types.
 
-mod deprecated;
 
-pub use deprecated::*;
 use std::fmt::{Display, Write};
 
 /// Names and values, the most important first.

@@ -12,7 +12,6 @@
 mod acl;
 mod connect;
 mod create_mode;
-mod deprecated;
 mod error_code;
 mod event;
 mod excerpt;
@@ -35,7 +34,6 @@ mod tests;
 pub use acl::{Acl, AclRef, AuthId, EncodedAclList, OPEN_ACL_ID, perms};
 pub use connect::{ConnectRequest, ConnectResponse, PASSWORD_SIZE};
 pub use create_mode::CreateMode;
-pub use deprecated::*;
 pub use error_code::ErrorCode;
 pub use event::{AddWatchMode, EventType, WatcherType, encode_event};
 pub use excerpt::{LockQueueFilter, split_sequential};

@@ -30,7 +30,6 @@
 //! - A token is never sent before the messages that were queued ahead of it.
 //! - A port stays usable after an error.
 
-mod deprecated;
 mod link;
 mod options;
 mod outbox;
@@ -41,7 +40,6 @@ mod sockets;
 mod tests;
 mod waker;
 
-pub use deprecated::*;
 pub use options::{BroadcastMode, Options};
 pub use port::{MESSAGE_MAX, MessageTooLong, PortCounters, PortEvent, UdpEndpoint};
 pub use waker::Waker;

@@ -42,7 +42,6 @@
 //! - An application that does not read its events cannot stall the other members indefinitely.
 //! - A message is never delivered as safe before all members of the current configuration have it.
 
-mod deprecated;
 mod driver;
 mod durable_counters;
 mod events;
@@ -59,7 +58,6 @@ mod tests;
 pub use base::NodeId;
 pub use bytes::Bytes;
 pub use datagrams::BroadcastMode;
-pub use deprecated::*;
 pub use events::{Event, EventReceiver, StreamEndReason};
 pub use group::{Group, JoinError, MESSAGE_MAX, SendError};
 pub use keyring::Keyring;

@@ -77,7 +77,6 @@
 mod anti_entropy;
 mod config;
 mod contract;
-mod deprecated;
 mod dissemination;
 mod failure_detector;
 mod fields;
@@ -103,7 +102,6 @@ mod wire;
 
 pub use config::{Config, SuspicionTimeouts};
 pub use contract::{CallId, Input, MemberEvent, OutgoingRequest, Output, RequestFailure};
-pub use deprecated::*;
 pub use id::{NAME_MAX, Name};
 pub use record::{META_MAX, MemberDescriptor, MemberLiveness};
 pub use swim::{Counters, MemberView, Swim};

@@ -7,7 +7,7 @@ use crate::names::PrincipalMapper;
 use crate::server_keys::ServerKeys;
 use crate::target::canonical_name;
 use sasl::members::Hosts;
-use sasl::{Acceptor, Answer, AuthError, AuthSuccess, Krb5Location, Login};
+use sasl::{Acceptor, AcceptorStep, AuthError, AuthSuccess, Krb5Location, AcceptorExchange};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -77,13 +77,13 @@ impl KerberosAcceptor {
 }
 
 impl Acceptor for KerberosAcceptor {
-    fn begin(&self, _number: u128) -> Box<dyn Login> {
+    fn begin(&self, _number: u128) -> Box<dyn AcceptorExchange> {
         Box::new(GssapiServerExchange { acceptor: self.clone(), state: ExchangeState::Started })
     }
 }
 
-impl Login for GssapiServerExchange {
-    fn step(&mut self, token: &[u8]) -> Result<Answer, AuthError> {
+impl AcceptorExchange for GssapiServerExchange {
+    fn step(&mut self, token: &[u8]) -> Result<AcceptorStep, AuthError> {
         match std::mem::replace(&mut self.state, ExchangeState::Finished) {
             ExchangeState::Started if token.is_empty() => Err(AuthError::Malformed(
                 "the client sent no Kerberos ticket; it may use DIGEST-MD5",
@@ -95,7 +95,7 @@ impl Login for GssapiServerExchange {
                     return self.offer_security_layer(context);
                 }
                 self.state = ExchangeState::Proved(context);
-                Ok(Answer::Challenge(proof))
+                Ok(AcceptorStep::Challenge(proof))
             }
             ExchangeState::Proved(context) if token.is_empty() => {
                 self.offer_security_layer(context)
@@ -113,17 +113,17 @@ impl Login for GssapiServerExchange {
 
 impl GssapiServerExchange {
     /// Offers no security layer, so later traffic on the connection is not wrapped.
-    fn offer_security_layer(&mut self, mut context: SecurityContext) -> Result<Answer, AuthError> {
+    fn offer_security_layer(&mut self, mut context: SecurityContext) -> Result<AcceptorStep, AuthError> {
         let offer = context.sign(&NO_PROTECTION).map_err(AuthError::Other)?;
         self.state = ExchangeState::Offered(context);
-        Ok(Answer::Challenge(offer))
+        Ok(AcceptorStep::Challenge(offer))
     }
 
     fn accept_layer_choice(
         &self,
         mut context: SecurityContext,
         token: &[u8],
-    ) -> Result<Answer, AuthError> {
+    ) -> Result<AcceptorStep, AuthError> {
         let choice = context.verify(token).map_err(AuthError::Other)?;
         let Some((layer, wanted)) = choice.split_first_chunk::<4>() else {
             return Err(AuthError::Malformed("the client's security layer message is too short"));
@@ -133,7 +133,7 @@ impl GssapiServerExchange {
         }
         let (principal, _) = context.principals().map_err(AuthError::Other)?;
         let user = self.acceptor.allowed_principals.authorize_principal(&principal, wanted)?;
-        Ok(Answer::Accepted(AuthSuccess { user, token: Vec::new() }))
+        Ok(AcceptorStep::Accepted(AuthSuccess { user, token: Vec::new() }))
     }
 }
 

@@ -5,7 +5,7 @@ use crate::acceptor::NO_PROTECTION;
 use crate::credentials::acquire_cached_tickets;
 use crate::gssapi::{Credential, Name, SecurityContext};
 use crate::ticket_cache::TicketCache;
-use sasl::{ClientError, Initiator, Reply};
+use sasl::{ClientError, Initiator, InitiatorStep};
 use std::cell::Cell;
 use std::fmt;
 use std::sync::Arc;
@@ -56,13 +56,13 @@ impl GssapiClientExchange {
         })
     }
 
-    fn choose_security_layer(&mut self, offer: &[u8]) -> Result<Reply, ClientError> {
+    fn choose_security_layer(&mut self, offer: &[u8]) -> Result<InitiatorStep, ClientError> {
         let offer = self.context.verify(offer).map_err(ClientError::Other)?;
         if offer.first().is_none_or(|layers| layers & NO_PROTECTION[0] == 0) {
             return Err(ClientError::Other("the server requires a SASL security layer".to_owned()));
         }
         self.state = ExchangeState::Chosen;
-        self.context.sign(&NO_PROTECTION).map(Reply::Send).map_err(ClientError::Other)
+        self.context.sign(&NO_PROTECTION).map(InitiatorStep::Send).map_err(ClientError::Other)
     }
 }
 
@@ -87,17 +87,17 @@ impl Initiator for GssapiClientExchange {
         self.first.clone()
     }
 
-    fn step(&mut self, token: &[u8]) -> Result<Reply, ClientError> {
+    fn step(&mut self, token: &[u8]) -> Result<InitiatorStep, ClientError> {
         match std::mem::replace(&mut self.state, ExchangeState::Finished) {
             ExchangeState::Proving => {
                 let verified =
                     self.context.verify_server(&self.credential, &self.ticket.server, token);
                 verified.map_err(ClientError::Other)?;
                 self.state = ExchangeState::Proved;
-                Ok(Reply::Send(Vec::new()))
+                Ok(InitiatorStep::Send(Vec::new()))
             }
             ExchangeState::Proved => self.choose_security_layer(token),
-            ExchangeState::Chosen if token.is_empty() => Ok(Reply::Done),
+            ExchangeState::Chosen if token.is_empty() => Ok(InitiatorStep::Done),
             ExchangeState::Chosen => {
                 Err(ClientError::Other("the server sent an unexpected token".into()))
             }

@@ -13,7 +13,6 @@ mod acceptor;
 mod client_credentials;
 mod configuration;
 mod credentials;
-mod deprecated;
 mod gssapi;
 mod host_refresh;
 mod initiator;
@@ -30,7 +29,6 @@ pub use acceptor::{AllowedPrincipals, KerberosAcceptor};
 pub use client_credentials::{KerberosCredentials, RenewalErrorCallback};
 pub use configuration::{configure, default_realm, prepare_environment};
 pub use credentials::ticket_owner;
-pub use deprecated::*;
 pub use names::{InvalidRulesError, PrincipalMapper};
 pub use target::ServerPrincipalPattern;
 

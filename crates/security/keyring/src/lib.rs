@@ -15,13 +15,11 @@
 //! - No two datagrams are encrypted with the same key and nonce.
 //! - Key rotation loses no message.
 
-mod deprecated;
 mod files;
 mod guard;
 mod keyring;
 mod messages;
 
-pub use deprecated::*;
 pub use files::replace_file;
 pub use guard::{
     DatagramCipher, DecryptedDatagram, DropCounts, DropReason, OVERHEAD_MAX, ProcessRunId,

@@ -4,9 +4,9 @@
 //! frames. Each side is a state machine that takes a token and returns the next one.
 //!
 //! ```ignore
-//! let mut client = sasl::Client::new(sasl::CLIENTS, user, password, random);
+//! let mut client = sasl::DigestInitiator::new(sasl::CLIENTS, user, password, random);
 //! send(client.first_token());
-//! while let Reply::Send(token) = client.step(&receive())? {
+//! while let InitiatorStep::Send(token) = client.step(&receive())? {
 //!     send(token);
 //! }
 //! ```
@@ -23,7 +23,6 @@
 //! - A token that exceeds the size limit is always rejected.
 
 mod client;
-mod deprecated;
 mod digest;
 mod directives;
 mod jaas;
@@ -36,7 +35,6 @@ mod server;
 pub use client::{
     ClientError, Credentials, DigestCredentials, DigestInitiator, Initiator, InitiatorStep,
 };
-pub use deprecated::*;
 pub use digest::{BETWEEN_SERVERS, CLIENTS, DigestService};
 pub use jaas::{JaasConfig, JaasError, Mechanism, Section};
 pub use krb5::{Krb5Location, Krb5Options, Krb5Properties, TicketSourceError};

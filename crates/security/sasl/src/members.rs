@@ -4,10 +4,8 @@
 //! an authentication packet and authentication is optional, the accepting side admits the peer, and
 //! leaves the bytes for the next protocol.
 
-mod deprecated;
 mod hosts;
 
-pub use deprecated::*;
 pub use hosts::MemberHosts;
 
 use crate::client::{ClientError, Initiator, InitiatorStep};

@@ -12,7 +12,6 @@
 
 mod certification_path;
 mod chain_link;
-mod deprecated;
 mod endpoint;
 mod error;
 mod expiry;
@@ -30,7 +29,6 @@ mod subject;
 mod trust;
 mod unverified;
 
-pub use deprecated::*;
 pub use endpoint::{Client, Server, cryptography};
 pub use error::Error;
 pub use expiry::CertificateExpiry;

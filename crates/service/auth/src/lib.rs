@@ -11,7 +11,6 @@
 //!   lookups.
 
 mod config;
-mod deprecated;
 mod digest;
 mod fix_up;
 mod ip;
@@ -21,6 +20,5 @@ mod subject;
 pub use config::{
     AuthRejection, Config, SaslConfig, UnknownSchemeError, X509Config, mask_password_hash,
 };
-pub use deprecated::*;
 pub use digest::{DigestAlg, digest_id};
 pub use fix_up::{AclSize, InvalidAcl, NormalizedAcl, RESTORER};

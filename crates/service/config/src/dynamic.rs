@@ -12,9 +12,7 @@
 //! one exception: it converts a UTF-16 file to ASCII with escapes, because ZooKeeper cannot read
 //! UTF-16.
 
-mod deprecated;
 
-pub use deprecated::*;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 

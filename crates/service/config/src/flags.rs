@@ -5,7 +5,7 @@
 //! flags that name a file with further flags. Options that only tune a JVM are accepted without a
 //! warning.
 //!
-//! [`java_config::words`] defines how the text is split into words.
+//! [`java_config::split_words`] defines how the text is split into words.
 
 use std::sync::Arc;
 

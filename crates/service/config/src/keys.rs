@@ -10,7 +10,6 @@
 mod audit;
 mod authentication;
 mod connections;
-mod deprecated;
 mod features;
 mod limits;
 mod monitoring;
@@ -468,5 +467,4 @@ macro_rules! keys {
         }),*]
     };
 }
-pub use deprecated::*;
 use keys;

@@ -18,7 +18,6 @@
 //! - Parsing does not stop at the first error in a file: all errors are reported together.
 
 mod assemble;
-mod deprecated;
 mod directories;
 pub mod dynamic;
 mod effective;
@@ -34,7 +33,6 @@ mod start_script;
 mod value;
 
 pub use broadcast::BootstrapPolicy;
-pub use deprecated::*;
 pub use directories::{DirectoryContents, DirectoryInfo, InspectDirectoryFn};
 pub use effective::EffectiveSetting;
 pub use ensemble::ReadFileFn;

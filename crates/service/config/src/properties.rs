@@ -9,9 +9,7 @@
 //! The parser never panics. Its memory use is proportional to the size of its input, and that size
 //! is limited.
 
-mod deprecated;
 
-pub use deprecated::*;
 use std::sync::Arc;
 
 use crate::error::{Error, SourceLocation};

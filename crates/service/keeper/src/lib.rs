@@ -24,7 +24,6 @@ mod audit;
 mod clients;
 mod config;
 mod connection;
-mod deprecated;
 mod frames;
 mod keeper;
 mod members;
@@ -50,7 +49,6 @@ pub use connection::{
     Stats, TURN_WORK, WatchTableAccess, estimate_result_size, free_spare_capacity,
     multi_operations,
 };
-pub use deprecated::*;
 pub use frames::{Frame, FrameDecoder, FrameLengthError};
 pub use keeper::{
     ApplyContext, EngineRequests, Keeper, LinkToClose, MemberFileSettings, ReplicaMessage,

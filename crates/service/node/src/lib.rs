@@ -23,7 +23,6 @@
 mod backlog;
 mod checkpoint;
 mod contract;
-mod deprecated;
 mod engines;
 mod journal;
 mod member;
@@ -43,7 +42,6 @@ mod write_path;
 pub use broadcast::{EngineKind, OrderingMode};
 pub use checkpoint::CheckpointConfig;
 pub use contract::{Input, Output};
-pub use deprecated::*;
 pub use engines::{
     EngineConfig, EngineStartParams, MemberEngine, OfflineEngineLog, PaxosConfig, RaftConfig,
     StartEngine, TotemConfig, client_visible_membership, offline_engine_log, read_zab_state,

@@ -22,7 +22,6 @@
 //! - After a crash at any point, exactly one version of the data, the old or the new, is valid and
 //!   complete.
 
-mod deprecated;
 mod frozen;
 mod history;
 mod marker;
@@ -38,7 +37,6 @@ mod target;
 mod tests;
 mod transactions;
 
-pub use deprecated::*;
 pub use history::PointInTimeReader;
 pub use marker::EngineDirs;
 pub use new_ensemble::SurvivorData;

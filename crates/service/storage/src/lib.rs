@@ -13,7 +13,6 @@
 //!   offset and what to do. The only data that is truncated is the tail of a write that a crash has
 //!   torn, and each such truncation is reported.
 
-mod deprecated;
 mod directories;
 mod disk;
 mod divergence_marker;
@@ -38,7 +37,6 @@ mod space;
 #[cfg(test)]
 mod testing;
 
-pub use deprecated::*;
 pub use directories::make_dir;
 pub use disk::{Disk, DiskFile, ListedFile};
 pub use divergence_marker::{DIVERGED, diverged_text, set_diverged_aside};

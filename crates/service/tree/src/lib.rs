@@ -22,7 +22,6 @@ mod auto_delete;
 mod blobs;
 mod change;
 mod copy_on_write;
-mod deprecated;
 mod digest;
 mod divergence;
 mod growth;
@@ -52,7 +51,6 @@ pub use apply::CONFIG_PATH;
 pub use apply_hints::{LastParentCache, NodeLookupHint, PreparedNodeHint};
 pub use auto_delete::{ContainerReapRules, REAPABLE_MAX};
 pub use change::{ApplyOutcome, DigestMismatch, NodeChangeEvent, OpResult, TxnResults};
-pub use deprecated::*;
 pub use digest::{PartialNodeDigest, digest_of};
 pub use growth::{
     GrowthTally, SUBTREE_DEPTH_MAX, SUBTREE_PATH_MAX, containing_subtrees, parent_path,

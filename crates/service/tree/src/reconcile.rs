@@ -10,7 +10,6 @@
 //! - A plan never changes the ensemble's configuration.
 
 mod batch;
-mod deprecated;
 mod plan;
 mod removals;
 mod step;
@@ -19,7 +18,6 @@ mod step;
 mod tests;
 
 pub use batch::{batch_len, request_size};
-pub use deprecated::*;
 pub use plan::{PlannerInstruction, ReconcilePlanner, UnrestorableNodes, counter_raise_steps};
 pub use removals::{DeletePlanner, RemovalDecision};
 pub use step::{

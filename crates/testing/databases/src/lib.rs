@@ -3,12 +3,10 @@
 //! is killed.
 
 mod bouncer;
-mod deprecated;
 mod processes;
 mod standby;
 
 pub use bouncer::PgBouncer;
-pub use deprecated::*;
 
 use anyhow::{Context, Result, bail, ensure};
 use rustix::process::{Pid, Signal, geteuid, kill_process};

@@ -20,7 +20,6 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("broadcast", "base trace"),
     ("replication", "base trace broadcast"),
     ("paxos", "base trace broadcast replication"),
-    ("peers", "replication"),
     ("raft", "base trace broadcast replication"),
     ("totem", "base trace broadcast replication"),
     ("zab", "base jute trace wire broadcast"),

@@ -61,9 +61,7 @@ fn check_source_file(path: &Path, text: &str) -> Vec<String> {
     if !path.ends_with("tidy/words.rs") {
         complaints.extend(words::check_source(text));
     }
-    if !path.ends_with("deprecated.rs") {
-        complaints.extend(words::check_names(text));
-    }
+    complaints.extend(words::check_names(text));
     for (at, line) in text.lines().enumerate() {
         for word in BANNED_MARKERS {
             if line.contains(word) && !path.ends_with("tidy.rs") {

@@ -44,7 +44,6 @@
 
 mod contract;
 mod coordinator;
-mod deprecated;
 pub mod manager;
 mod outbox;
 mod participant;
@@ -57,5 +56,4 @@ pub use contract::{
     Config, DurableRecord, Input, Message, Outcome, Output, ParticipantStage, Protocol,
 };
 pub use coordinator::Coordinator;
-pub use deprecated::*;
 pub use participant::Participant;

@@ -20,13 +20,11 @@
 //!   abort.
 
 mod contract;
-mod deprecated;
 
 pub use contract::{AbortReason, BranchIndex, ClientResult, ManagerCommand, ManagerInput};
 
 use crate::contract::Outcome;
 use base::{Machine, Time};
-pub use deprecated::*;
 use std::time::Duration;
 
 /// The state machine that drives one transaction to completion.

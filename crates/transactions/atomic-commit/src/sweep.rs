@@ -12,11 +12,9 @@
 //! for a committed branch. An active transaction of this process could also be mistaken for an
 //! abandoned one.
 
-mod deprecated;
 
 use crate::contract::Outcome;
 use crate::manager::BranchIndex;
-pub use deprecated::*;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A transaction id: the process that began the transaction, and its number in that process.

@@ -6,11 +6,9 @@
 //! they run at the same time. The sender of a message and its [`CheckBack`] compete for a row in the
 //! same way.
 
-mod deprecated;
 
 use crate::is_name;
 use crate::postgres::{CLOSE_COMMIT_GUARD, DECLARE_COMMIT_GUARD};
-pub use deprecated::*;
 use mysql_async::TxOpts;
 use mysql_async::prelude::Queryable;
 use std::ops::Range;

@@ -11,7 +11,6 @@
 //! 3.10.
 
 mod address;
-mod deprecated;
 mod election;
 mod learner;
 mod membership;
@@ -27,7 +26,6 @@ mod status;
 mod tests;
 
 pub use address::Address;
-pub use deprecated::*;
 pub use election::{
     ADDRESSES_SIZE_MAX, InitialMessage, InitialMessageError, InitialMessageForm, MESSAGE_SIZE_MAX,
     NOTIFICATION_VERSION, Notification, ServerState, message_len, opening_len, put_notification,

@@ -19,7 +19,7 @@ pub(crate) fn enable_client_kerberos(settings: &mut Settings) -> Result<(), Star
     configure(&settings.config.logins)?;
     let realm = kerberos::default_realm().unwrap_or_else(|| realm.clone());
     let names = kerberos::PrincipalMapper::new(rules, &realm, *removes_host, *removes_realm);
-    let names = names.map_err(|kerberos::BadRules(rest)| {
+    let names = names.map_err(|kerberos::InvalidRulesError(rest)| {
         StartError::Kerberos(format!("cannot parse security.auth_to_local from here on: {rest}"))
     })?;
     let keytab = keytab.as_ref().map(|path| Krb5Location::At(path.display().to_string()));

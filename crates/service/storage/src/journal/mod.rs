@@ -27,7 +27,6 @@
 mod archive;
 mod batch;
 mod compact;
-mod deprecated;
 mod dropped_backup;
 mod entries;
 mod format;
@@ -45,7 +44,6 @@ mod writer;
 
 pub use archive::{archived_up_to, read_with_archive};
 pub use compact::SegmentRemovalJob;
-pub use deprecated::*;
 pub use entries::EntryReader;
 pub use header::{FORMAT_VERSION, JournalOwner, MAGIC, SegmentHeader};
 pub use reader::{PositionedRecord, ScannedJournal, read_journal};

@@ -7,13 +7,11 @@
 //! caller passes in. If a directory is lost, so is everything in it, even synced files.
 
 mod content;
-mod deprecated;
 mod dir_entries;
 mod directories;
 #[cfg(test)]
 mod tests;
 
-pub use deprecated::*;
 pub use dir_entries::DirCrashMode;
 
 use crate::{Disk, DiskFile, ListedFile};

@@ -150,10 +150,6 @@ fn full_tier_steps(commit: u64) -> Result<Vec<Step>> {
         step("upgrade", ".ci/previous-releases && cargo xtask ignored upgrade")
             .with_binary(BinaryProfile::Test),
         step("upgrade-agents", UPGRADE_AGENTS).with_binary(BinaryProfile::Test),
-        step("programs-1.0", "interop/releases/old-programs \"$QUORATE_BIN\" 1.0")
-            .with_binary(BinaryProfile::Test),
-        step("programs-1.1", "interop/releases/old-programs \"$QUORATE_BIN\" 1.1")
-            .with_binary(BinaryProfile::Test),
         step("zookeeper-3.9", "cargo xtask ignored zookeeper-3.9").with_binary(BinaryProfile::Test),
         step("tls-timing", "interop/zookeeper/tls-timing \"$QUORATE_BIN\"")
             .with_binary(BinaryProfile::Test),
