@@ -28,4 +28,4 @@ jobs:
       - uses: actions/checkout@v4
       - run: rustup toolchain install 1.100 --profile minimal
       - run: cargo +1.100 build --locked --package quorate
-      - run: .ci/smoke target/debug/quorate
+      - run: xtask/scripts/smoke target/debug/quorate

@@ -38,6 +38,6 @@ jobs:
           fetch-depth: 0
       - uses: ./.github/actions/prepare
       - run: .ci/install --full
-      - run: .ci/dependencies --advisories
-      - run: .ci/seeds 24000
+      - run: xtask/scripts/dependencies --advisories
+      - run: xtask/scripts/seeds 24000
         if: ${{ !cancelled() }}

@@ -20,7 +20,7 @@ jobs:
       - uses: ./.github/actions/prepare
       - run: .ci/run
       - run: .ci/install --full
-      - run: .ci/release site "$GITHUB_REF_NAME"
+      - run: xtask/scripts/release site "$GITHUB_REF_NAME"
       - uses: actions/upload-artifact@v4
         with:
           name: site
@@ -38,7 +38,7 @@ jobs:
       - uses: actions/checkout@v4
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/install --zig
-      - run: .ci/release packages "$GITHUB_REF_NAME"
+      - run: xtask/scripts/release packages "$GITHUB_REF_NAME"
       - uses: actions/upload-artifact@v4
         with:
           name: packages-${{ runner.arch }}
@@ -64,7 +64,7 @@ jobs:
           registry: ghcr.io
           username: ${{ github.actor }}
           password: ${{ github.token }}
-      - run: .ci/release image "$GITHUB_REF_NAME" "ghcr.io/$GITHUB_REPOSITORY"
+      - run: xtask/scripts/release image "$GITHUB_REF_NAME" "ghcr.io/$GITHUB_REPOSITORY"
   publish:
     needs: image
     runs-on: ubuntu-24.04
@@ -82,7 +82,7 @@ jobs:
           registry: ghcr.io
           username: ${{ github.actor }}
           password: ${{ github.token }}
-      - run: .ci/release manifest "$GITHUB_REF_NAME" "ghcr.io/$GITHUB_REPOSITORY"
-      - run: .ci/release draft "$GITHUB_REF_NAME"
+      - run: xtask/scripts/release manifest "$GITHUB_REF_NAME" "ghcr.io/$GITHUB_REPOSITORY"
+      - run: xtask/scripts/release draft "$GITHUB_REF_NAME"
         env:
           GH_TOKEN: ${{ github.token }}

@@ -171,7 +171,7 @@ mod tests {
         }
     }
 
-    /// `interop/kerberos/clients` checks the same file with ZooKeeper's class.
+    /// `tests/interop/kerberos/clients` checks the same file with ZooKeeper's class.
     #[test]
     fn patterns_have_javas_syntax() {
         for line in include_str!("../testdata/rules.txt").lines() {

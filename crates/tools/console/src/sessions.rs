@@ -18,7 +18,7 @@ use crate::api::access::FailureKind;
 use crate::api::sessions::{RowFilter, Session, SessionDetail, SessionSelector, Sessions, Watch};
 use crate::failure::{Result, failure_at_path, invalid_request};
 use ensemble_status::FourLetterResponse;
-use four_letter_words::{WatchListEntry, Word};
+use member_status::{WatchListEntry, Word};
 use quorate_client::subtree::all_children;
 use quorate_client::{Acl, Error, perms};
 use std::collections::BTreeSet;

@@ -6,7 +6,7 @@ use crate::access::Caller;
 use crate::api::top::{RateLimit, TopUsage, TopUsageRequest, UsageColumn, UsageRow};
 use crate::failure::Result;
 use crate::sessions::{parent, readable_parents, strip_chroot};
-use four_letter_words::{TopSortColumn, TopUsageReport, TopUsageRow};
+use member_status::{TopSortColumn, TopUsageReport, TopUsageRow};
 
 pub(crate) async fn top_usage(
     caller: &Caller<'_>,
@@ -33,7 +33,7 @@ pub(crate) async fn top_usage(
     let [sessions, addresses, identities, paths, writers] =
         [top.sessions, top.addresses, top.identities, paths, writers]
             .map(|rows| rows.into_iter().map(UsageRow::from).collect());
-    let limit = |limit: four_letter_words::RateLimit| RateLimit {
+    let limit = |limit: member_status::RateLimit| RateLimit {
         client: limit.client,
         server: limit.member,
         requests_per_second: limit.requests_per_second,

@@ -6,7 +6,7 @@
 use crate::sessions::{DUMP_MAX, parse_cons_line, parse_ephemerals, parse_session_paths};
 use base::SessionId;
 use ensemble_status::{EnsembleEndpoints, FourLetterResponse, MemberPollReport, poll_member};
-use four_letter_words::{WatchesSummary, Word, escape_unprintable};
+use member_status::{WatchesSummary, Word, escape_unprintable};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -295,7 +295,7 @@ const RESPONSE_TIME_MAX: Duration = Duration::from_secs(20);
 #[cfg(test)]
 mod tests {
     use super::*;
-    use four_letter_words::WatchesBySession;
+    use member_status::WatchesBySession;
     use proptest::collection::{btree_map, vec};
     use proptest::prelude::any;
 
@@ -303,7 +303,7 @@ mod tests {
         ($word:literal) => {
             &Response::Text(
                 include_str!(concat!(
-                    "../../../service/four-letter-words/testdata/standalone/",
+                    "../../../zookeeper/member-status/testdata/standalone/",
                     $word
                 ))
                 .to_owned(),

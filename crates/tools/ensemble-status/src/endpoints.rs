@@ -1,7 +1,7 @@
 //! Holds the ensemble's addresses, and sends four-letter words to them.
 
 use client_core::{ConnectString, FRAME_SIZE_MAX_DEFAULT, Host};
-use four_letter_words::{NOT_SERVING, Word};
+use member_status::{NOT_SERVING, Word};
 use quorate_client::{Builder, Client, Properties};
 use std::error::Error;
 use std::io;

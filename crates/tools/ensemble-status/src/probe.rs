@@ -2,7 +2,7 @@
 
 use crate::{FourLetterResponse, Role, ServerEndpoint};
 use base::Zxid;
-use four_letter_words::{MemberStatus, ServerMode, Word};
+use member_status::{MemberStatus, ServerMode, Word};
 use std::cmp::Ordering;
 use std::io;
 
@@ -192,10 +192,10 @@ mod tests {
     fn zookeepers_words_are_read() {
         let mut report = MemberPollReport::default();
         parse_srvr(
-            include_str!("../../../service/four-letter-words/testdata/leader/srvr"),
+            include_str!("../../../zookeeper/member-status/testdata/leader/srvr"),
             &mut report,
         );
-        let conf = include_str!("../../../service/four-letter-words/testdata/leader/conf");
+        let conf = include_str!("../../../zookeeper/member-status/testdata/leader/conf");
         parse_conf(conf, &mut report.status);
         assert_eq!((report.role(), report.is_quorate()), (Role::Leader, false));
         assert!(report.zxid().is_some() && report.mean_latency_ms.is_some());

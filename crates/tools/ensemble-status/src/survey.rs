@@ -3,7 +3,7 @@
 use crate::monitor::{MonitorState, PollResults, PolledMember, unix_millis};
 use crate::{EnsembleEndpoints, EnsembleMonitor, EnsembleStatus, MemberPollReport, lock};
 use client_core::Host;
-use four_letter_words::{MemberStatus, escape_unprintable};
+use member_status::{MemberStatus, escape_unprintable};
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

@@ -1,7 +1,7 @@
 //! Asks each member for its busiest clients and paths, for `quorate top` and the web console.
 
 use crate::{EnsembleEndpoints, FourLetterResponse, ServerEndpoint};
-use four_letter_words::{TopUsageReport, Word};
+use member_status::{TopUsageReport, Word};
 
 impl EnsembleEndpoints {
     /// Each member's address, with its response to `qtop` or the reason why there is none.

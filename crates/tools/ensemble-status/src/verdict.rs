@@ -23,7 +23,7 @@ pub use status::{EnsembleStatus, MemberState};
 use crate::monitor::{MonitorState, PolledMember};
 use crate::{Health, Member, MemberPollReport, Overview, Role};
 use broadcast::EngineKind;
-use four_letter_words::{Alarm, Word};
+use member_status::{Alarm, Word};
 use links::MemberLinks;
 use roster::QuorumStatus;
 use std::collections::{BTreeMap, BTreeSet};

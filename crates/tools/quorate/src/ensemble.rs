@@ -11,7 +11,7 @@ use crate::serve::{BAD_CONFIG, fail, to_exit_code};
 use clap::{Args, Subcommand};
 use commands::control::ControlConnection;
 use ensemble_status::{EnsembleStatus, Health, MemberState, Role};
-use four_letter_words::escape_unprintable;
+use member_status::escape_unprintable;
 use serde_json::json;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

@@ -4,7 +4,7 @@ use crate::config_sources;
 use crate::serve::{BAD_CONFIG, EXIT_FAILURE, fail};
 use clap::Args;
 use config::Config;
-use four_letter_words::escape_unprintable;
+use member_status::escape_unprintable;
 use server::{
     LockedServerData, MemberProbeResults, MigrationError, SurvivorData, SurvivorLogPosition,
 };

@@ -244,7 +244,7 @@ fn fail_to_start(error: &StartError) -> ExitCode {
 /// Tells the user of a server without a configuration file what it allows, and what to try next.
 fn greet_new_user(arguments: &Arguments, mut address: SocketAddr) {
     tracing::info!(
-        words = LOCAL_CONSOLE_WORDS.map(four_letter_words::Word::name).join(","),
+        words = LOCAL_CONSOLE_WORDS.map(member_status::Word::name).join(","),
         "4lw.commands.whitelist is not set: loopback clients may also use the console's words"
     );
     // Plain text would break a JSON log. With a log file, scripts expect nothing on stderr.

@@ -14,7 +14,7 @@ pub(crate) use table::format_size;
 use admin_client::AdminClients;
 use base::SessionId;
 use clap::{Args, Subcommand, ValueEnum};
-use four_letter_words::TopSortColumn;
+use member_status::TopSortColumn;
 use server::RateLimitKey;
 use std::error::Error;
 use std::num::NonZeroU32;

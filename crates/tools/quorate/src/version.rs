@@ -12,7 +12,7 @@ pub(crate) fn full_version() -> String {
     let built = seconds.and_then(|it| Timestamp::from_second(it).ok()).unwrap_or_default();
     let built = built.strftime("%Y-%m-%d %H:%M UTC").to_string();
     let ours = concat!(env!("CARGO_PKG_VERSION"), "-", env!("QUORATE_SHORT_COMMIT"));
-    four_letter_words::full_version(ours, &built)
+    member_status::full_version(ours, &built)
 }
 
 /// What the user of a quick build must know before relying on its speed.

@@ -131,7 +131,7 @@ fn choose_founders(
 mod tests {
     use super::{ClusterView, FirstStep, ServerReport, first_step};
     use crate::cluster_view::KnownServer;
-    use four_letter_words::MemberStatus;
+    use member_status::MemberStatus;
 
     /// Servers without data that all see each other.
     fn empty_servers(names: &[&str]) -> Vec<ServerReport> {

@@ -13,7 +13,7 @@ use crate::host::GossipHost;
 use crate::options::AgentOptions;
 use crate::start::StartError;
 use agent_core::{ENSEMBLE_TAG, MEMBER_ID_TAG, STORE_TAG};
-use four_letter_words::MemberStatus;
+use member_status::MemberStatus;
 use quorate_client::Client;
 use std::collections::BTreeMap;
 use std::fmt::Debug;

@@ -123,7 +123,7 @@ mod tests {
     use super::{
         has_lost_member, lines_with, reason_to_stay_out, reason_to_wait, servers_by_label,
     };
-    use four_letter_words::MemberStatus;
+    use member_status::MemberStatus;
 
     fn members() -> Membership {
         Membership::of_text(b"server.1=a:1:2\nserver.2=b:1:2\nserver.3=c:1:2\n", false).unwrap()

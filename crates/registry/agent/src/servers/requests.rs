@@ -4,7 +4,7 @@ use crate::datacenters::ForwardedResponse;
 use crate::peer_requests::ForwardedHttpRequest;
 use bytes::Bytes;
 use consul::ApiResponse;
-use four_letter_words::MemberStatus;
+use member_status::MemberStatus;
 use minicbor::bytes::ByteVec;
 use minicbor::{Decode, Encode};
 use serde::de::DeserializeOwned;
@@ -110,7 +110,7 @@ impl ServerReport {
 
     pub(super) fn is_leader(&self) -> bool {
         let mode = self.status.as_ref().and_then(MemberStatus::mode);
-        mode == Some(four_letter_words::ServerMode::Leader)
+        mode == Some(member_status::ServerMode::Leader)
     }
 }
 

@@ -4,7 +4,7 @@ use super::connection::ServerDialer;
 use super::files::{MemberFiles, label_of, name_of};
 use super::requests::{ServerReport, ServerRequest};
 use crate::options::AgentOptions;
-use four_letter_words::MemberStatus;
+use member_status::MemberStatus;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;

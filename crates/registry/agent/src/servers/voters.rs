@@ -7,7 +7,7 @@ use super::renaming::{holder, lines_with, other_holder};
 use crate::ensemble::EnsembleError;
 use consul::acl::{AccessLevel, ResourceKind};
 use consul::{ApiRequest, ApiResponse, QuorumEndpoint};
-use four_letter_words::MemberStatus;
+use member_status::MemberStatus;
 use quorate_client::{Client, Error, Reconfig};
 use serde_json::{Value, json};
 use wire::quorum::{Membership, PeerType, ServerSpec};

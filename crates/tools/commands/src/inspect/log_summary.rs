@@ -116,7 +116,7 @@ impl LogTotals {
         let LogTotals { count, bytes, .. } = self;
         writeln!(out, "Transactions: {count}\nBytes: {bytes}\nSessions: {}", self.sessions.len())?;
         if let Some([(first, from), (last, until)]) = self.first_and_last {
-            let date = |ms| four_letter_words::java_date(WallTime(ms));
+            let date = |ms| member_status::java_date(WallTime(ms));
             writeln!(out, "Zxids: {first} to {last}")?;
             writeln!(out, "Times: {} to {}", date(from), date(until))?;
         }

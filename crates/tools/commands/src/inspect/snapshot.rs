@@ -142,7 +142,7 @@ fn each_node(path: &Path, mut visit: impl FnMut(&NodeRecord<'_>) -> Result<()>) 
 
 fn print_node(node: &NodeRecord<'_>, with_data: bool, out: &mut dyn Write) -> Result<()> {
     let stat = &node.stat;
-    let date = |ms| four_letter_words::java_date(WallTime(ms));
+    let date = |ms| member_status::java_date(WallTime(ms));
     writeln!(out, "----\n{}", if node.path.is_empty() { "/" } else { &*node.path })?;
     writeln!(out, "  cZxid = {:#016x}\n  ctime = {}", stat.czxid, date(stat.ctime))?;
     writeln!(out, "  mZxid = {:#016x}\n  mtime = {}", stat.mzxid, date(stat.mtime))?;

@@ -36,7 +36,7 @@ fn bad(words: &[&str]) -> String {
 }
 
 fn testdata(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../service/storage/testdata").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../../zookeeper/storage/testdata").join(name)
 }
 
 fn text(path: &Path) -> &str {

@@ -149,7 +149,7 @@ pub(crate) fn escape_text(text: &str) -> String {
 /// locale.
 fn short_date(time: WallTime) -> String {
     // "Fri Nov 20 18:37:24 UTC 2026"
-    let long = four_letter_words::java_date(time);
+    let long = member_status::java_date(time);
     let fields: Vec<&str> = long.split(' ').collect();
     let [_, month, day, clock, zone, year] = fields[..] else { return long };
     let month = 1 + MONTHS.iter().position(|name| *name == month).unwrap_or_default();

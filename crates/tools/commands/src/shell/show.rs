@@ -26,7 +26,7 @@ pub(crate) fn print_stat_if_requested(parsed: &ParsedLine, of_node: &Stat) {
 
 /// Formats a stat, one field per line.
 pub(crate) fn format_stat(stat: &Stat) -> String {
-    let date = |ms| four_letter_words::java_date(WallTime(ms));
+    let date = |ms| member_status::java_date(WallTime(ms));
     format!(
         "cZxid = {:#x}\nctime = {}\nmZxid = {:#x}\nmtime = {}\npZxid = {:#x}\ncversion = {}\n\
          dataVersion = {}\naclVersion = {}\nephemeralOwner = {:#x}\ndataLength = {}\n\

@@ -8,7 +8,7 @@ use crate::failure::Result;
 use crate::tree::format_hex_id;
 use crate::{Console, ensemble};
 use ensemble_status::{EnsembleEndpoints, FourLetterResponse, Role, ServerEndpoint};
-use four_letter_words::Word;
+use member_status::Word;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -218,8 +218,8 @@ mod tests {
     #[test]
     fn zookeepers_dumps_are_read() {
         for text in [
-            include_str!("../../../../service/four-letter-words/testdata/follower/dump"),
-            include_str!("../../../../service/four-letter-words/testdata/standalone/dump"),
+            include_str!("../../../../zookeeper/member-status/testdata/follower/dump"),
+            include_str!("../../../../zookeeper/member-status/testdata/standalone/dump"),
         ] {
             let mut session_list = SessionList::default();
             session_list.add_dump(text);

@@ -3,7 +3,7 @@
 use super::roster::QuorumStatus;
 use crate::MemberPollReport;
 use crate::monitor::MonitorState;
-use four_letter_words::Word;
+use member_status::Word;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 

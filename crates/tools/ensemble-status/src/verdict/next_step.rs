@@ -9,7 +9,7 @@ use super::roster::{QuorumStatus, parse_membership};
 use super::{Health, HealthAssessment, join_list};
 use crate::monitor::MonitorState;
 use broadcast::EngineKind;
-use four_letter_words::{Alarm, MemberStatus};
+use member_status::{Alarm, MemberStatus};
 use std::collections::{BTreeMap, BTreeSet};
 use trace::RefusalReason;
 

@@ -6,7 +6,7 @@
 use super::join_list;
 use super::roster::QuorumStatus;
 use crate::monitor::MonitorState;
-use four_letter_words::{MemberStatus, PeerRefusal, ServerMode};
+use member_status::{MemberStatus, PeerRefusal, ServerMode};
 use std::collections::{BTreeMap, BTreeSet};
 use trace::RefusalReason;
 

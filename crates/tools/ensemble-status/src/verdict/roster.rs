@@ -5,7 +5,7 @@ use super::shared_ids::shared_ids;
 use crate::monitor::{MonitorState, PolledMember};
 use crate::{MemberPollReport, Role};
 use broadcast::EngineKind;
-use four_letter_words::Alarm;
+use member_status::Alarm;
 use std::collections::BTreeSet;
 use wire::quorum::{Membership, MembershipRules, ServerSpec};
 

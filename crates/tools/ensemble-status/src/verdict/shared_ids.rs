@@ -6,7 +6,7 @@
 use super::roster::parse_membership;
 use crate::Role;
 use crate::monitor::{MonitorState, PolledMember};
-use four_letter_words::MemberStatus;
+use member_status::MemberStatus;
 use std::collections::BTreeMap;
 
 /// One address of each server that shares its id with another server, by id.

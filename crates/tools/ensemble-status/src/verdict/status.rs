@@ -4,7 +4,7 @@ use super::roster::QuorumStatus;
 use super::{HealthAssessment, MemberLink};
 use crate::monitor::{MonitorState, PolledMember};
 use crate::{Health, Member, Role};
-use four_letter_words::PeerRefusal;
+use member_status::PeerRefusal;
 use serde::{Serialize, Serializer};
 
 /// The state of an ensemble. This is the output of `quorate ensemble status --json`.
@@ -28,7 +28,7 @@ pub struct EnsembleStatus {
     pub next_step: Option<String>,
     /// The responses of the members.
     #[serde(skip)]
-    pub reports: Vec<four_letter_words::MemberStatus>,
+    pub reports: Vec<member_status::MemberStatus>,
 }
 
 /// The state of one member. A value is `None` if it is unknown.

@@ -7,7 +7,7 @@ use crate::MemberPollReport;
 use crate::monitor::MonitorState;
 use client_core::Host;
 use expect_test::{Expect, expect};
-use four_letter_words::{Alarm, ElectionRecord, MemberStatus, PeerProbeResult, PeerRefusal};
+use member_status::{Alarm, ElectionRecord, MemberStatus, PeerProbeResult, PeerRefusal};
 
 fn lines(voters: i64) -> String {
     (1..=voters).map(|id| format!("server.{id}=zk{id}:2888:3888:participant\n")).collect()

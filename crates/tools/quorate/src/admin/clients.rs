@@ -8,7 +8,7 @@ use crate::admin::routes::AdminState;
 use axum::body::Body;
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
-use four_letter_words::{NOT_SERVING, ServerDataSource};
+use member_status::{NOT_SERVING, ServerDataSource};
 use serde_json::{Value, json};
 use server::{AdminCaller, RateLimitKey, ServerHandle, ServerView};
 use std::net::Ipv4Addr;

@@ -12,7 +12,7 @@ use crate::admin::clients;
 use crate::admin::json::{Json, JsonObject};
 use crate::admin::server_ref::ServerRef;
 use ::server::ServerView;
-use four_letter_words::ServerDataSource;
+use member_status::ServerDataSource;
 
 /// An admin command.
 #[derive(Clone, Copy, Debug)]

@@ -7,7 +7,7 @@
 use crate::admin::server_ref::ServerRef;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use four_letter_words::ServerMode;
+use member_status::ServerMode;
 use server::Health;
 use std::sync::atomic::Ordering;
 
@@ -72,7 +72,7 @@ pub(crate) fn member_status(server_ref: &ServerRef) -> Response {
     let Some(mut facts) = server_ref.server_state() else {
         return text_response(StatusCode::SERVICE_UNAVAILABLE, &server_ref.down_reason());
     };
-    let status = four_letter_words::build_response(four_letter_words::Word::Qsts, &[], &mut facts);
+    let status = member_status::build_response(member_status::Word::Qsts, &[], &mut facts);
     ([(header::CONTENT_TYPE, "application/json")], status).into_response()
 }
 

@@ -15,7 +15,7 @@ use axum::http::{Method, StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::{any, get};
 use config::AdminServerConfig;
-use four_letter_words::NOT_SERVING;
+use member_status::NOT_SERVING;
 use std::sync::Arc;
 use web::{AccessRules, RequestPeer, read_body, run_blocking};
 

@@ -8,7 +8,7 @@ use agent::config::AgentConfigSources;
 use agent::{AgentOptions, MemberFailure, MemberRunner, RunningMember, ServerStatusReader};
 use config::ConfigSources;
 use ensemble_status::{MemberStatusSource, StatusPorts};
-use four_letter_words::{MemberStatus, ServerDataSource};
+use member_status::{MemberStatus, ServerDataSource};
 use server::Server;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -4,7 +4,7 @@ use super::jvm_flags;
 use super::workload::Workload;
 use crate::serve::Arguments;
 use config::{Config, LoadedConfig};
-use four_letter_words::escape_unprintable;
+use member_status::escape_unprintable;
 use server::DataSize;
 
 /// One message for each mismatch between the settings and the data or the running server.

@@ -62,7 +62,7 @@ const USUAL_PATH_BYTES: usize = 64;
 mod tests {
     use super::{Estimate, ServerUsage, estimate, total_watch_memory, watch_memory};
     use base::SessionId;
-    use four_letter_words::WatchesSummary;
+    use member_status::WatchesSummary;
 
     fn usage(watches: usize, connections: usize) -> ServerUsage {
         let metrics = [

@@ -5,7 +5,7 @@
 use crate::top::format_size;
 use config::Config;
 use console::{EnsembleEndpoints, Omission, ServerUsage, UsagePort};
-use four_letter_words::Word;
+use member_status::Word;
 use quorate_client::Properties;
 use server::{DataSize, EphemeralUsage, StoredData};
 use std::error::Error;

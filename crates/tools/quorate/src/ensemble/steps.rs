@@ -1,7 +1,7 @@
 //! Words the steps of `quorate ensemble change`, for operators and for scripts.
 
 use ensemble_status::EnsembleStatus;
-use four_letter_words::{MemberStatus, escape_unprintable};
+use member_status::{MemberStatus, escape_unprintable};
 use serde::Serialize;
 use server::member_change::{EnsembleState, Step, has_wildcard, is_elsewhere};
 use wire::quorum::{Membership, ServerSpec};

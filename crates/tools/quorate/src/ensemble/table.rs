@@ -1,7 +1,7 @@
 //! Formats the state of an ensemble for a terminal. Text from servers is escaped.
 
 use ensemble_status::{EnsembleStatus, LinkState, MemberLink, MemberState, Role};
-use four_letter_words::escape_unprintable;
+use member_status::escape_unprintable;
 
 pub(super) fn format_status(status: &EnsembleStatus) -> String {
     let mut text = format!("{}\n", status.summary);

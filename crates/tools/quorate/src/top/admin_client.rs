@@ -2,7 +2,7 @@
 
 use super::CliResult;
 use commands::control::ControlConnection;
-use four_letter_words::escape_unprintable;
+use member_status::escape_unprintable;
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 use std::thread;

@@ -1,7 +1,7 @@
 //! Formats reports for a terminal. Names are the last column, so that a long name shifts nothing.
 
 use super::view::MemberReport;
-use four_letter_words::{RateLimit, TopUsageReport, TopUsageRow, escape_unprintable};
+use member_status::{RateLimit, TopUsageReport, TopUsageRow, escape_unprintable};
 
 pub(super) fn format_screen(reports: &[MemberReport], top: &TopUsageReport) -> String {
     let reporting = reports.iter().filter(|(_, report)| report.is_ok()).count();
@@ -90,7 +90,7 @@ const RATES: usize = 4;
 mod tests {
     use super::format_screen;
     use expect_test::expect;
-    use four_letter_words::{TopUsageReport, TopUsageRow};
+    use member_status::{TopUsageReport, TopUsageRow};
 
     #[test]
     fn a_screen_names_failed_members_and_escapes_names() {

@@ -3,7 +3,7 @@
 use super::admin_client::AdminClients;
 use super::{Arguments, CliResult, table};
 use ensemble_status::EnsembleEndpoints;
-use four_letter_words::TopUsageReport;
+use member_status::TopUsageReport;
 use quorate_client::Properties;
 use serde_json::{Value, json};
 use std::io::{IsTerminal, stdout};

@@ -1,5 +1,5 @@
 //! Keys and locks during a move from Consul. A development agent stands in for Consul here; the
-//! scripts in `interop/registry` use the real one.
+//! scripts in `tests/interop/registry` use the real one.
 
 use super::Agent;
 use super::access::status;

@@ -1,4 +1,4 @@
-//! Tests the start and the end of `quorate demo`. `interop/pages/console` tests its page.
+//! Tests the start and the end of `quorate demo`. `tests/interop/pages/console` tests its page.
 
 use crate::agents::eventually;
 use crate::site::WebProcess;

@@ -1,6 +1,6 @@
 //! Tests `quorate shell` as a process: its output on stdout and stderr, its exit codes, and the
 //! features that zkCli lacks. Everything else is compared with zkCli itself, in
-//! `interop/tours/shell`.
+//! `tests/interop/tours/shell`.
 
 use super::{ServerProcess, command, run};
 use serde_json::{Value, json};

@@ -1,5 +1,5 @@
 //! Tests `quorate console` as a process, with the same requests that its page sends.
-//! `interop/pages/console` tests the page itself.
+//! `tests/interop/pages/console` tests the page itself.
 
 mod access;
 mod ensemble;

@@ -48,7 +48,7 @@ pub(crate) async fn print_watches(
 }
 
 pub(crate) async fn version(_: &mut Shell, _: &ParsedLine) -> Result<(), CommandFailure> {
-    let (compatible, ours) = (four_letter_words::COMPATIBLE_VERSION, env!("CARGO_PKG_VERSION"));
+    let (compatible, ours) = (member_status::COMPATIBLE_VERSION, env!("CARGO_PKG_VERSION"));
     print_result(&format!("ZooKeeper CLI version: {compatible}-quorate-{ours}"));
     Ok(())
 }

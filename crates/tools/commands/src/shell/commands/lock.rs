@@ -16,7 +16,7 @@ pub(crate) async fn print_lock_contenders(
     let contenders = shell.client()?.lock(path).contenders().await.at_path(path)?;
     for contender in contenders {
         let state = if contender.holds { "holds" } else { "waits" };
-        let since = four_letter_words::java_date(WallTime(contender.since_ms));
+        let since = member_status::java_date(WallTime(contender.since_ms));
         let owner = String::from_utf8_lossy(&contender.owner);
         let token = contender.token;
         print_result(&format!(

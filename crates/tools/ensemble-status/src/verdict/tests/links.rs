@@ -5,7 +5,7 @@ use crate::monitor::MonitorState;
 use crate::{EnsembleMonitor, EnsembleStatus, MemberPollReport};
 use client_core::Host;
 use expect_test::expect;
-use four_letter_words::{MemberStatus, PeerProbeResult};
+use member_status::{MemberStatus, PeerProbeResult};
 use std::time::Duration;
 
 const ENGINES: [&str; 4] = ["zab", "raft", "paxos", "totem"];

@@ -2,7 +2,7 @@
 
 use super::{member, polled};
 use crate::EnsembleStatus;
-use four_letter_words::{MemberStatus, PeerRefusal};
+use member_status::{MemberStatus, PeerRefusal};
 use trace::RefusalReason;
 
 fn of_ensemble(identity: &str, status: MemberStatus) -> MemberStatus {

@@ -2,7 +2,7 @@
 
 use super::server::statistics as server_statistics;
 use crate::admin::json::JsonObject;
-use four_letter_words::{ConnectionInfo, ServerDataSource, SocketInterest, java_address};
+use member_status::{ConnectionInfo, ServerDataSource, SocketInterest, java_address};
 use server::ServerView;
 
 pub(super) fn detailed_connections(view: &mut ServerView) -> JsonObject {

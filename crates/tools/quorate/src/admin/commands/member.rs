@@ -2,7 +2,7 @@
 
 use super::CommandInput;
 use crate::admin::json::JsonObject;
-use four_letter_words::{ServerDataSource, ServerMode};
+use member_status::{ServerDataSource, ServerMode};
 use server::ServerView;
 use wire::quorum::{PeerState, PeerStatus, PeerType, ServerSpec};
 

@@ -3,7 +3,7 @@
 
 use super::{CommandInput, is_serving};
 use crate::admin::json::{Json, JsonObject};
-use four_letter_words::{NOT_SERVING, ServerDataSource};
+use member_status::{NOT_SERVING, ServerDataSource};
 use metrics::MetricValue;
 
 pub(super) fn environment(asked: &mut CommandInput<'_>) -> JsonObject {

@@ -1,7 +1,7 @@
 //! Commands about the server's state: configuration, statistics, sessions, digests, snapshots.
 
 use crate::admin::json::{Json, JsonObject};
-use four_letter_words::{DumpedSessions, ServerDataSource};
+use member_status::{DumpedSessions, ServerDataSource};
 use metrics::SizeStats;
 use server::ServerView;
 use std::time::UNIX_EPOCH;

@@ -1,7 +1,7 @@
 //! Commands about data watches.
 
 use crate::admin::json::JsonObject;
-use four_letter_words::ServerDataSource;
+use member_status::ServerDataSource;
 use server::ServerView;
 
 pub(super) fn summary(view: &mut ServerView) -> JsonObject {

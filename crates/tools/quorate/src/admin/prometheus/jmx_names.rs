@@ -4,7 +4,7 @@
 //! Confluent's, which differ mainly in their spelling. So each attribute appears twice: as in the
 //! example, and in lower case with the labels of all three.
 
-use four_letter_words::{ConfResponse, ServerDataSource, ServerMode};
+use member_status::{ConfResponse, ServerDataSource, ServerMode};
 use metrics::MetricsReport;
 use server::ServerView;
 use std::collections::BTreeMap;

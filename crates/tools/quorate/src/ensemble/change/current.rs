@@ -2,7 +2,7 @@
 
 use super::{ChangeError, GROUPS};
 use ensemble_status::EnsembleStatus;
-use four_letter_words::{MemberStatus, ServerMode};
+use member_status::{MemberStatus, ServerMode};
 use server::EngineKind;
 use server::member_change::{EnsembleState, RunningMember};
 use wire::quorum::{Membership, ServerSpec};

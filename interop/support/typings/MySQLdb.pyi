@@ -1,7 +1,0 @@
-"""Type stubs for the parts of mysqlclient that interop/transactions uses. Its connections resemble PyMySQL's."""
-
-from pymysql import Connection
-
-class Error(Exception): ...
-
-def connect(*, unix_socket: str, user: str, database: str, autocommit: bool = False) -> Connection: ...

@@ -1,1 +1,0 @@
-"""Type stubs for the parts of kazoo that interop/tours/kazoo uses. kazoo has none of its own."""
