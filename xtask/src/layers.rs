@@ -25,19 +25,17 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("zab", "base jute trace wire broadcast"),
     ("member-status", "base metrics trace sasl broadcast"),
     ("config", "base java-config wire sasl broadcast member-status"),
-    ("auth", "wire"),
     ("datagrams", "platform base keyring"),
     ("sockets", ""),
     ("tree", "base jute wire"),
-    ("keeper", "base jute metrics trace wire sasl broadcast auth tree"),
+    ("keeper", "base jute metrics trace wire sasl broadcast tree"),
     ("storage", "platform base jute wire"),
     ("node", "base jute metrics trace wire broadcast replication paxos raft totem zab \
-        auth tree keeper storage"),
+        tree keeper storage"),
     ("server", "platform base jute metrics trace wire sasl kerberos keyring tls broadcast \
-        replication paxos totem zab config member-status auth datagrams tree \
+        replication paxos totem zab config member-status datagrams tree \
         keeper storage node sockets allocator"),
     ("web", "platform base line-files tls sockets"),
-    ("service-client", "tls web"),
     ("quorate-group", "base keyring totem datagrams"),
     ("client-core", "base jute wire sasl"),
     ("quorate-client", "base java-config wire sasl kerberos tls client-core"),
@@ -51,18 +49,18 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("health", "base registry"),
     ("consul", "base registry health"),
     ("dns", "base registry"),
-    ("probes", "base tls web service-client registry health"),
+    ("probes", "base tls web registry health"),
     ("agent-core", "base swim registry health consul"),
     ("agent", "base keyring tls web quorate-client console swim registry health consul \
         dns probes agent-core sockets znode-acls wire member-status"),
     ("atomic-commit", "base"),
     ("quorate-tx", "base tls quorate-client znode-acls atomic-commit"),
     ("saga-core", "base"),
-    ("tx-server", "base line-files web service-client quorate-client quorate-tx saga-core"),
+    ("tx-server", "base line-files web quorate-client quorate-tx saga-core"),
     ("sim-kit", "base trace broadcast replication"),
     ("protocol-sim", "base jute trace wire broadcast replication paxos raft totem zab swim \
         registry health consul agent-core atomic-commit saga-core sim-kit"),
-    ("sim", "base jute trace wire broadcast replication paxos raft totem zab auth \
+    ("sim", "base jute trace wire broadcast replication paxos raft totem zab \
         tree keeper storage node client-core atomic-commit sim-kit \
         protocol-sim"),
     ("bench", "platform base jute wire sasl tls sockets quorate-client"),

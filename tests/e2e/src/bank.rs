@@ -13,7 +13,7 @@ use crate::servers::ServerKind;
 use crate::signals::{KilledOnDrop, signal};
 use anyhow::{Context, Result, bail, ensure};
 use base::Rng;
-use databases::{DatabaseKind as Software, DatabaseServer};
+use test_env::databases::{DatabaseKind as Software, DatabaseServer};
 use middleware::PythonTellerServices;
 use quorate_client::Client;
 use quorate_tx::{Coordinator, Error, MariaDb, Postgres};

@@ -1,7 +1,7 @@
 //! Transactions over real databases: the bank workload, Python clients, and operator commands.
 
 use anyhow::{Context, Result, ensure};
-use databases::{DatabaseKind as Software, DatabaseServer as Database, PgBouncer};
+use test_env::databases::{DatabaseKind as Software, DatabaseServer as Database, PgBouncer};
 use e2e::bank::{self, TellerProgram};
 use e2e::operator::wait_within;
 use e2e::servers::{Config, Server, ServerKind, number_from_env, quorate_command, tool_cache_dir};

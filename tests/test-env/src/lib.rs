@@ -1,6 +1,7 @@
 //! Finds the programs that tests start: the `quorate` binary, ZooKeeper, and the tools that
 //! `.ci/install` installs. Also reserves ports for them.
 
+pub mod databases;
 mod ports;
 
 pub use ports::free_port;

@@ -1,5 +1,6 @@
 //! Tests against a real server.
 
+use keeper::auth;
 use crate::enforcer::rewrite_acls;
 use crate::{ProtectedSubtree, parse_entry};
 use quorate_client::{Acl, Client, Error, ZnodeMode};

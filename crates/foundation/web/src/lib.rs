@@ -13,6 +13,7 @@
 //!   all are in use, a new client evicts the connection that has been idle longest. Clients must
 //!   send their headers and read their responses within a timeout.
 
+pub mod services;
 mod access;
 mod body;
 mod client;

@@ -11,7 +11,7 @@ use hyper::header::{CONTENT_TYPE, HeaderMap, TE};
 use hyper::rt::Executor;
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
-use service_client::{HostPort, TlsClientConfigs, connect, decode_for_display, error_with_cause};
+use web::services::{HostPort, TlsClientConfigs, connect, decode_for_display, error_with_cause};
 use std::future::Future;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::task::JoinSet;

@@ -12,7 +12,7 @@ use hyper::header::LOCATION;
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use registry::model::{OUTPUT_MAX, Status};
-use service_client::{
+use web::services::{
     RequestUrl, SecretRedactor, Timeout, TlsClientConfigs, TlsParams, build_request, connect,
     error_with_cause, parse_headers, read_body_prefix,
 };

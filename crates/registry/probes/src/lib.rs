@@ -18,11 +18,11 @@ mod script;
 mod tcp;
 mod udp;
 
-pub use service_client::TlsClientConfigs;
+pub use web::services::TlsClientConfigs;
 
 use health::{CheckKind, CheckResult, TlsVerification, ValidDefinition};
 use registry::model::{OUTPUT_MAX, Status};
-use service_client::{Timeout, TlsParams};
+use web::services::{Timeout, TlsParams};
 use std::fmt::Display;
 
 /// Runs a check once. Requires a tokio runtime with I/O and time enabled.

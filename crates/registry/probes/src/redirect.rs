@@ -1,6 +1,6 @@
 //! Resolves the redirects of an HTTP check.
 
-use service_client::RequestUrl;
+use web::services::RequestUrl;
 
 /// Resolves a redirect. Checks connect only to the server in their definition, so the target
 /// must have the same host and port. The one exception is an upgrade from HTTP on port 80 to
@@ -62,7 +62,7 @@ fn remove_dot_segments(path: &str) -> String {
 mod tests {
     use super::follow_redirect;
     use base::Rng;
-    use service_client::{RequestUrl, build_request};
+    use web::services::{RequestUrl, build_request};
 
     fn parse(url: &str) -> RequestUrl {
         RequestUrl::parse(url).expect("it is a URL")

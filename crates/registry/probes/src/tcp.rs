@@ -2,7 +2,7 @@
 
 use crate::tls_params;
 use health::TlsVerification;
-use service_client::{HostPort, TlsClientConfigs, connect};
+use web::services::{HostPort, TlsClientConfigs, connect};
 
 pub(crate) async fn run(
     address: &str,

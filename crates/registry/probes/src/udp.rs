@@ -3,7 +3,7 @@
 //! The check fails if there is no response, because nothing else distinguishes a hung server from a
 //! working one.
 
-use service_client::HostPort;
+use web::services::HostPort;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use tokio::net::{UdpSocket, lookup_host};
 

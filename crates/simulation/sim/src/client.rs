@@ -1,6 +1,7 @@
 //! A simulated client. It keeps a session across reconnects and records everything that it sends
 //! and receives for `checker`.
 
+use keeper::auth;
 use crate::codec;
 use crate::greedy::GreedyClient;
 use crate::workload::Workload;

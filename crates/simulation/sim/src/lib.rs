@@ -80,6 +80,7 @@ pub use replay::ReplaySpec;
 pub use report::{Coverage, RareCase, Report};
 pub use sim_kit::Fault;
 
+use keeper::auth;
 use base::{Rng, Time};
 use broadcast::EngineKind;
 use client::SimClient;

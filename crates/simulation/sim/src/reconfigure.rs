@@ -4,6 +4,7 @@
 //! needs a quorum of the new configuration, so that the old and new quorums overlap. A
 //! configuration may take effect on a member only after it is decided.
 
+use keeper::auth;
 use crate::client::SimClient;
 use crate::events::{StepResult, World};
 use crate::machine::SimMachine;

@@ -1,7 +1,7 @@
 //! Branches that clients prepare on their own connections, in MariaDB and MySQL.
 
 use crate::fixture::{Fixture, TIME, soon, transfer};
-use databases::DatabaseKind;
+use test_env::databases::DatabaseKind;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use quorate_tx::{

@@ -1,7 +1,7 @@
 //! Tests of connection pools, of external poolers, and of which server a connection reaches.
 
 use crate::fixture::{Fixture, TIME, transfer};
-use databases::{DatabaseKind, DatabaseServer, PgBouncer};
+use test_env::databases::{DatabaseKind, DatabaseServer, PgBouncer};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use quorate_tx::{

@@ -1,7 +1,7 @@
 //! Tests which database responses allow a sweep to delete the record of a commit.
 
 use crate::fixture::{Fixture, TIME, children, soon, transfer};
-use databases::{DatabaseKind, DatabaseServer};
+use test_env::databases::{DatabaseKind, DatabaseServer};
 use quorate_client::{Client, ZnodeMode};
 use quorate_tx::{
     BranchName, Coordinator, MariaDb, Outcome, Postgres, Resource, TransactionOwner, parse_id,

@@ -2,7 +2,7 @@
 
 use crate::fixture::{Fixture, TIME, soon, transfer};
 use crate::programs::deadlock;
-use databases::{DatabaseKind, PgBouncer};
+use test_env::databases::{DatabaseKind, PgBouncer};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use quorate_tx::{AbortCause, Coordinator, Error, Postgres, Transaction};

@@ -1,6 +1,6 @@
 //! TLS connections to both databases.
 
-use databases::{DatabaseKind, DatabaseServer};
+use test_env::databases::{DatabaseKind, DatabaseServer};
 use mysql_async::prelude::Queryable;
 use quorate_tx::{CommitCompletion, Coordinator, MariaDb, Postgres};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};

@@ -2,7 +2,7 @@
 
 use crate::fixture::{Fixture, TIME, children, soon, transfer};
 use crate::witness::MockResource;
-use databases::{DatabaseKind, DatabaseServer};
+use test_env::databases::{DatabaseKind, DatabaseServer};
 use mysql_async::prelude::Queryable;
 use quorate_tx::{AbortCause, CommitCompletion, Error, MariaDb, Postgres, ResourceFailure};
 

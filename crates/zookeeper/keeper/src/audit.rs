@@ -8,6 +8,7 @@
 //! `AuditHelper` and `DataTree.deleteNodes`. Deviations: password hashes are omitted from ACLs, and
 //! deletions of ephemeral znodes are not recorded again when a restarted server replays its log.
 
+use crate::auth;
 use crate::submission::{ClientIdentities, SubmittedRequest};
 use base::{ConnectionId, SessionId};
 use jute::{Decode, Reader};

@@ -1,5 +1,6 @@
 //! The settings of the service. The names in parentheses are those of `zoo.cfg`.
 
+use crate::auth;
 use std::sync::Arc;
 use std::time::Duration;
 use wire::EphemeralOwnerCodec;

@@ -12,6 +12,7 @@ pub(crate) mod start_error;
 pub(crate) mod tickets;
 pub(crate) mod udp;
 
+use keeper::auth;
 use crate::peers::PeerDialer;
 use crate::peers::{self, PeerAuthenticator, PeerSettings};
 use crate::process::memory::{MemoryBudget, SystemMemoryLimit};

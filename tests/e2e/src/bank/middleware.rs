@@ -7,7 +7,7 @@ use crate::signals::{KilledOnDrop, signal};
 use crate::tx_server::{TxServer, python_command};
 use anyhow::{Result, ensure};
 use base::Rng;
-use databases::{DatabaseServer, PgBouncer};
+use test_env::databases::{DatabaseServer, PgBouncer};
 use rustix::process::Signal;
 use std::net::TcpStream;
 use std::process::Command;

@@ -3,6 +3,7 @@
 //! All sides use the same certificate, which is in the trust store. The files are in the test data
 //! of the `tls` crate.
 
+use keeper::auth;
 use crate::operating::admin::ask;
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;

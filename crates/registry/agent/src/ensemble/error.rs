@@ -1,5 +1,6 @@
 //! Errors of requests to the ensemble, worded as Consul's clients expect them.
 
+use keeper::auth;
 use consul::ApiResponse;
 use quorate_client::Error;
 use wire::ErrorCode;

@@ -1,5 +1,6 @@
 //! What an agent binds, refuses and takes over, so that no stranger reaches its data.
 
+use keeper::auth;
 use super::Agent;
 use super::access::ACL;
 use crate::command;

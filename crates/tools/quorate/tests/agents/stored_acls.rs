@@ -1,5 +1,6 @@
 //! Tokens that clients manage through the API, and that agents keep in an ensemble.
 
+use keeper::auth;
 use super::access::{ACL, TOKENS, status};
 use super::{Agent, eventually};
 use crate::command;

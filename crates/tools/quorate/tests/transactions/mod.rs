@@ -1,5 +1,6 @@
 //! Tests what `quorate tx` refuses, and what it says about its files.
 
+use keeper::auth;
 use crate::{ServerProcess, command};
 use quorate_test::Server;
 use rustix::process::Signal;

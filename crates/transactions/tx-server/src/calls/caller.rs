@@ -7,7 +7,7 @@ use crate::calls::dtm::{FAILURE, ONGOING};
 use crate::calls::policy::{PolicyViolation, ServiceCallPolicy, secret_values};
 use crate::calls::turns::CallScheduler;
 use saga_core::{StepAction, StepRequest, TccStep};
-use service_client::{IdempotentRequest, PooledHttpClient, TlsClientConfigs};
+use web::services::{IdempotentRequest, PooledHttpClient, TlsClientConfigs};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,7 +4,7 @@ use crate::calls::caller::{ServiceCaller, ServiceProtocol, ServiceResponse};
 use crate::calls::policy::{PolicyViolation, secret_values};
 use saga_core::dtm::{DtmMode, DtmTransaction};
 use saga_core::{CallOutcome, StepAction, StepRequest, TccStep};
-use service_client::IdempotentRequest;
+use web::services::IdempotentRequest;
 use web::percent_encode;
 
 impl ServiceCaller {

@@ -14,7 +14,7 @@ use hyper::body::Frame;
 use quorate_client::Client;
 use quorate_tx::Coordinator;
 use serde_json::{Value, json};
-use service_client::{IdempotentRequest, PooledHttpClient, TlsClientConfigs};
+use web::services::{IdempotentRequest, PooledHttpClient, TlsClientConfigs};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::pin::Pin;

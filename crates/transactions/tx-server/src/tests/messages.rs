@@ -1,7 +1,7 @@
 //! Sagas that run if and only if their sender commits.
 
 use super::fixture::{Fixture, Server, soon};
-use databases::{DatabaseKind, DatabaseServer};
+use test_env::databases::{DatabaseKind, DatabaseServer};
 use mysql_async::prelude::Queryable;
 use quorate_tx::Coordinator;
 use quorate_tx::barrier::{CheckBack, MYSQL_TABLE, POSTGRES_TABLE};

@@ -14,6 +14,7 @@ mod limits;
 pub(crate) use limits::WriteLimitKind;
 pub use limits::WriteLimits;
 
+use crate::auth;
 use crate::Config;
 use base::SessionId;
 use cost::{GrowthLifetime, WriteCost, WriteCostCheck};

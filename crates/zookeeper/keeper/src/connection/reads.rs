@@ -1,5 +1,6 @@
 //! Read requests. They run directly in the connection, against the current tree.
 
+use crate::auth;
 use super::{
     Connection, ConnectionContext, ConnectionLimitKind, ConnectionLimits, ReplyHeaderFields,
 };

@@ -3,7 +3,7 @@
 use super::read_level::READS_SCHEME;
 use super::{AfterReply, Connection, ConnectionContext, LifecyclePhase, ReplyHeaderFields};
 use crate::prepare::pending_memory;
-use auth::AuthRejection;
+use crate::auth::AuthRejection;
 use base::Zxid;
 use jute::{Decode, Reader};
 use std::sync::Arc;

@@ -8,7 +8,7 @@
 //! entry, the tree is authoritative.
 
 use crate::Config;
-use auth::NormalizedAcl;
+use crate::auth::NormalizedAcl;
 use base::{SessionId, Zxid};
 use hashbrown::HashTable;
 use rustc_hash::FxHasher;

@@ -4,7 +4,7 @@ use super::{
     PendingAcl, PendingDigestPrefix, PendingZnode, PrepareResult, WritePreparer, data_size,
     parent_of, put_txn_body,
 };
-use auth::NormalizedAcl;
+use crate::auth::NormalizedAcl;
 use jute::{Reader, Writer};
 use std::borrow::Cow;
 use std::fmt::Write;

@@ -20,7 +20,7 @@ pub(crate) use multi::{creates_ephemeral, pending_memory};
 pub(crate) use reconfig::{added_second_voter, next_members};
 
 use crate::{ClientIdentities, Config, ReconfigContextFn};
-use auth::{InvalidAcl, NormalizedAcl};
+use crate::auth::{InvalidAcl, NormalizedAcl};
 use base::{SessionId, WallTime, Zxid};
 use changes::{PathIndexSlot, PendingAcl, PendingDigestPrefix, PendingZnode};
 use jute::{Encode, put_int};

@@ -1,5 +1,6 @@
 //! Tests of authentication by certificate, SASL and ensemble name, including failures.
 
+use crate::auth;
 use super::harness::{Fixture, create, create_with, request};
 use super::linearizable::auth;
 use super::{delete, get, path, set, set_acl};

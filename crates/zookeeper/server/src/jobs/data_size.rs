@@ -18,6 +18,7 @@ mod totals;
 
 pub use totals::DataSize;
 
+use keeper::auth;
 use crate::settings::{Settings, engine};
 use base::Zxid;
 use config::Config;

@@ -1,5 +1,6 @@
 //! Why a server does not start, and the exit code for each reason.
 
+use keeper::auth;
 use crate::settings::engine::EngineConfigError;
 use node::RecoverError;
 use node::migration::MigrateError;

@@ -6,7 +6,7 @@ use super::sagas::Bank;
 use super::site::{expect, zoo_cfg};
 use super::write;
 use anyhow::{Context, Result, ensure};
-use databases::{DatabaseKind, DatabaseServer};
+use test_env::databases::{DatabaseKind, DatabaseServer};
 use e2e::ensemble::Ensemble;
 use e2e::operator::{copy_directory, wait_until};
 use e2e::servers::ServerKind;

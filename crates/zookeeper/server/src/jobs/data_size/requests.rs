@@ -4,6 +4,7 @@
 //! The outcome of a request is derived from the existence, version and children of its znodes.
 //! Permissions and quotas are not evaluated, so a write that they refused counts as done.
 
+use keeper::auth;
 use super::table::{PathFilter, ZnodeTable, path_key};
 use super::totals::{Totals, Znode};
 use base::SessionId;

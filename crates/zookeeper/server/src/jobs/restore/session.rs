@@ -9,7 +9,7 @@ use crate::process::sync::lock;
 use crate::service::SharedServerState;
 use crate::state::connection_table::ConnectionEntry;
 use crate::worker::WorkerSharedState;
-use auth::RESTORER;
+use keeper::auth::RESTORER;
 use base::SessionId;
 use jute::{Decode, Encode, Reader};
 use keeper::{Connection, ConnectionContext, SubmissionQueue};

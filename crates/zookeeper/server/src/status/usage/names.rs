@@ -1,5 +1,6 @@
 //! The names under which use is counted. They have a bounded length, and contain no credentials.
 
+use keeper::auth;
 use member_status::escape_unprintable;
 use wire::AuthId;
 

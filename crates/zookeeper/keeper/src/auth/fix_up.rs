@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 use wire::{Acl, AuthId, EncodedAclList};
 
-use crate::Config;
+use crate::auth::Config;
 
 /// Why an ACL is rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -194,7 +194,7 @@ mod tests {
     use wire::{Acl, AuthId, EncodedAclList, perms};
 
     use super::{InvalidAcl, NormalizedAcl};
-    use crate::Config;
+    use crate::auth::Config;
 
     fn acl(perms: i32, scheme: &str, id: &str) -> Acl {
         Acl { perms, id: AuthId::new(scheme, id) }

@@ -7,7 +7,7 @@
 //!
 //! # Invariants
 //!
-//! - Every result depends only on a [`Config`] and the arguments. The crate performs no external
+//! - Every result depends only on a [`Config`] and the arguments. The module performs no external
 //!   lookups.
 
 mod config;

@@ -338,7 +338,7 @@ fn new_temp_dir() -> Result<TempDir> {
 
 fn mysqld_path(kind: DatabaseKind) -> Result<PathBuf> {
     Ok(if kind == DatabaseKind::MySql {
-        test_env::tool_cache_dir()?.join("mysql/bin/mysqld")
+        crate::tool_cache_dir()?.join("mysql/bin/mysqld")
     } else {
         MARIADB_BINARY.into()
     })

@@ -1,6 +1,6 @@
 //! PostgreSQL standbys, and their promotion.
 
-use crate::{
+use crate::databases::{
     DatabaseKind, DatabaseServer, POSTGRES_USER, command_as_server_user, postgres_bin_dir,
     postgres_user,
 };

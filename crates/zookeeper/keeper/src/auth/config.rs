@@ -8,8 +8,8 @@ use std::net::IpAddr;
 
 use wire::{Acl, AuthId};
 
-use crate::digest::{self, DigestAlg, digest_id};
-use crate::{ip, principal, subject};
+use crate::auth::digest::{self, DigestAlg, digest_id};
+use crate::auth::{ip, principal, subject};
 
 /// The operator's access control settings. They are independent of each other.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -236,7 +236,7 @@ impl Config {
         match &self.enforce {
             None => true,
             Some(schemes) => {
-                ids.iter().any(|id| schemes.contains(&id.scheme) || id.scheme == crate::RESTORER)
+                ids.iter().any(|id| schemes.contains(&id.scheme) || id.scheme == crate::auth::RESTORER)
             }
         }
     }

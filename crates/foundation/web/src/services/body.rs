@@ -47,5 +47,5 @@ pub(crate) async fn search_body<const N: usize>(
 /// Formats an error with its cause, because hyper's own message says little.
 #[must_use]
 pub fn error_with_cause(error: &hyper::Error) -> String {
-    web::io_error_with_cause(error).to_string()
+    crate::io_error_with_cause(error).to_string()
 }

@@ -1,7 +1,7 @@
 //! An HTTP client with keep-alive, for calling services that participate in transactions.
 
-use crate::body::{read_body_prefix, search_body};
-use crate::{
+use crate::services::body::{read_body_prefix, search_body};
+use crate::services::{
     RequestUrl, SecretRedactor, Timeout, TlsClientConfigs, TlsParams, build_request, connect,
     parse_headers,
 };
@@ -12,7 +12,7 @@ use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use web::{ConnectionIo, ConnectionPool};
+use crate::{ConnectionIo, ConnectionPool};
 
 /// An idempotent request: it may be delivered twice.
 #[derive(Clone, Copy, Debug)]

@@ -3,7 +3,7 @@
 //!
 //! Many services echo the request in their response, credentials included.
 
-use crate::url::{RequestUrl, decode_for_display};
+use crate::services::url::{RequestUrl, decode_for_display};
 
 /// The strings to redact.
 #[derive(Debug, Default)]
@@ -76,7 +76,7 @@ const LENGTH_MIN: usize = 4;
 #[cfg(test)]
 mod tests {
     use super::SecretRedactor;
-    use crate::url::RequestUrl;
+    use crate::services::url::RequestUrl;
 
     #[test]
     fn echoed_credentials_are_redacted() {

@@ -3,7 +3,7 @@
 //! Invariant: a printed URL never contains the user name, the password or the query string. The
 //! query string is omitted because it often holds a token.
 
-use crate::address::HostPort;
+use crate::services::address::HostPort;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hyper::Uri;

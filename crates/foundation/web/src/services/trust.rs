@@ -1,6 +1,6 @@
 //! The CAs that are trusted for TLS connections to services.
 
-use crate::TlsParams;
+use crate::services::TlsParams;
 use std::sync::Arc;
 use tokio_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,

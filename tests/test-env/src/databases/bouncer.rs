@@ -1,6 +1,6 @@
 //! PgBouncer in transaction mode, in front of a PostgreSQL server.
 
-use crate::{DatabaseServer, POSTGRES_USER, START_TIME_MAX, command_as_server_user, new_temp_dir};
+use crate::databases::{DatabaseServer, POSTGRES_USER, START_TIME_MAX, command_as_server_user, new_temp_dir};
 use anyhow::{Context, Result, ensure};
 use std::fs;
 use std::net::TcpStream;
@@ -25,7 +25,7 @@ impl PgBouncer {
         let (program, file) = (directory.path().join("pgbouncer"), directory.path().join("ini"));
         // Run a copy of the program. PgBouncer refuses to run as root, and the `postgres` user
         // cannot read the original in root's cache.
-        let installed = test_env::tool_cache_dir()?.join("pgbouncer/usr/sbin/pgbouncer");
+        let installed = crate::tool_cache_dir()?.join("pgbouncer/usr/sbin/pgbouncer");
         fs::copy(installed, &program).context("PgBouncer is not installed")?;
         let settings = format!(
             "[databases]\npostgres = host=127.0.0.1 port={} user={POSTGRES_USER}\n[pgbouncer]\n\

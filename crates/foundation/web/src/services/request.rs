@@ -1,6 +1,6 @@
 //! Builds HTTP/1.1 requests.
 
-use crate::RequestUrl;
+use crate::services::RequestUrl;
 use hyper::header::{ACCEPT, AUTHORIZATION, CONNECTION, HOST, HeaderMap, USER_AGENT};
 use hyper::header::{CONTENT_LENGTH, HeaderName, HeaderValue, TRAILER, TRANSFER_ENCODING};
 use hyper::{Method, Request};
