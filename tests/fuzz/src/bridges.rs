@@ -1,6 +1,6 @@
 //! Service discovery znodes that the bridge imports from ZooKeeper.
 
-use agent::bridge::{BridgeTarget, plan_sync};
+use agent::bridges::zookeeper::{BridgeTarget, plan_sync};
 use registry::{PAIRS_MAX, VALUE_MAX};
 
 /// The first line is the path of a znode below the bridge's root, and the rest is its data. The

@@ -1,19 +1,21 @@
 //! A complete agent: gossip, registry, health checks, bridges, watches, the HTTP API and DNS.
 
-use crate::cluster_view;
-use crate::consul_move::ConsulKeyProxy;
-use crate::datacenters::{DatacenterRouter, WAN_GATEWAY_TAG};
-use crate::dispatcher::PeerRequestDispatcher;
-use crate::dns_server::DnsServer;
+use crate::store::cluster_view;
+use crate::from_consul::key_move::ConsulKeyProxy;
+use crate::api::datacenters::{DatacenterRouter, WAN_GATEWAY_TAG};
+use crate::host::dispatcher::PeerRequestDispatcher;
+use crate::api::dns_server::DnsServer;
 use crate::host::GossipHost;
-use crate::http_api::HttpApi;
-use crate::key_store::{self, KeyStore};
-use crate::options::AgentOptions;
+use crate::api::http::HttpApi;
+use crate::store::{self, KeyStore};
+use crate::config::options::AgentOptions;
 use crate::servers::{MemberFailure, ServerAcceptor, ServerEndpoint};
-use crate::settings::ReloadableSettings;
-use crate::start::StartError;
-use crate::watches::WatchRunner;
-use crate::{acl_warnings, bridge_runner, consul_bridge};
+use crate::config::settings::ReloadableSettings;
+use crate::host::start::StartError;
+use crate::api::watches::WatchRunner;
+use crate::api::acl_warnings;
+use crate::bridges::zookeeper_runner;
+use crate::bridges;
 use registry::model::{RecordKey, RecordValue};
 use rustix::process::{Resource, getrlimit};
 use std::collections::BTreeSet;
@@ -67,12 +69,12 @@ impl Agent {
     /// If a setting, a port, an address, a name or a directory cannot be used.
     pub async fn start(mut options: AgentOptions) -> Result<Agent, StartError> {
         options.validate()?;
-        key_store::require_no_external_keys(&options)?;
+        store::require_no_external_keys(&options)?;
         let ReloadableSettings { core, name_server, recursors } = options.reloadable_settings()?;
         let cores = std::thread::available_parallelism().map_or(1, NonZero::get);
         let server =
             HttpServer::with_threads(cores.min(HTTP_THREADS_MAX)).map_err(StartError::Threads)?;
-        let consul = consul_bridge::build_consul_client(&options.config.quorate.consul_bridge)?;
+        let consul = bridges::consul::build_consul_client(&options.config.quorate.consul_bridge)?;
         options.tags.extend(cluster_view::initial_tags(&options));
         let wan_host = join_wan_pool(&options).await?;
         options.tags.extend(wan_host.as_ref().map(|_| (WAN_GATEWAY_TAG.to_owned(), String::new())));
@@ -114,9 +116,9 @@ impl Agent {
             consul_keys,
         }
         .start();
-        let mut bridges = bridge_runner::start_bridges(&lan_host, &options);
+        let mut bridges = zookeeper_runner::start_bridges(&lan_host, &options);
         if let Some(client) = consul {
-            bridges.spawn(consul_bridge::run(lan_host.clone(), client));
+            bridges.spawn(bridges::consul::run(lan_host.clone(), client));
         }
         let runner = WatchRunner::new(http_api.clone(), lan_host.clone(), &options);
         let (http, dns) = (Vec::new(), Vec::new());
@@ -175,7 +177,7 @@ impl Agent {
         let options =
             AgentOptions { meta, services, runs_programs, config, ..self.options.clone() };
         let ReloadableSettings { core, name_server, recursors } = options.reloadable_settings()?;
-        crate::watches::validate_filter(&options.config.watches)?;
+        crate::api::watches::validate_filter(&options.config.watches)?;
         let old = self.lan_host.with_core(|core, _, _| Arc::clone(core.configured_acl()));
         self.lan_host.configure(&core).await?;
         acl_warnings::warn_if_reload_weakens(&old, &core.acl, &self.lan_host.acl());
@@ -272,7 +274,7 @@ async fn join_wan_pool(options: &AgentOptions) -> Result<Option<GossipHost>, Sta
 fn migrate_external_records(host: &GossipHost) {
     host.with_registry(|registry, now, out| {
         let own: Vec<(RecordKey, RecordValue)> = registry.own_records().collect();
-        let bridged = own.iter().filter(|(_, value)| bridge_runner::is_target_host(value));
+        let bridged = own.iter().filter(|(_, value)| zookeeper_runner::is_target_host(value));
         let kept: BTreeSet<&str> =
             bridged.map(|(key, _)| key.node()).chain([registry.name()]).collect();
         let keys = own.iter().map(|(key, _)| key).filter(|key| !kept.contains(key.node()));

@@ -15,6 +15,10 @@
 //! Within a load, `sources` orders the documents and flags, `merge` looks up each key in `keys`,
 //! `slot` checks and stores the value, and `rules` checks combinations of keys.
 
+pub(crate) mod acl_files;
+pub(crate) mod service_files;
+pub(crate) mod options;
+pub(crate) mod settings;
 mod decode;
 mod definitions;
 mod document;

@@ -3,6 +3,15 @@
 //! One lock guards the state machine, and is never held while waiting. The task that feeds an input
 //! to the state machine performs the resulting commands right after it releases the lock.
 
+pub(crate) mod clock;
+pub(crate) mod dispatcher;
+pub(crate) mod key_rotation;
+pub(crate) mod peer_requests;
+pub(crate) mod ports;
+pub(crate) mod rpc;
+pub(crate) mod start;
+pub(crate) mod state_files;
+pub(crate) mod waiters;
 mod events;
 mod joining;
 mod peers;
@@ -12,15 +21,15 @@ mod takeover;
 pub(crate) use joining::ResolveMode;
 pub(crate) use persistence::SaveScope;
 
-use crate::clock::{AlarmClock, wall_time};
-use crate::options::{AgentOptions, GossipPool};
-use crate::peer_requests::PeerInbox;
-use crate::ports;
-use crate::rpc::{self, RpcKind};
+use crate::host::clock::{AlarmClock, wall_time};
+use crate::config::options::{AgentOptions, GossipPool};
+use crate::host::peer_requests::PeerInbox;
+use crate::host::ports;
+use crate::host::rpc::{self, RpcKind};
 use crate::servers::ServerEndpoint;
-use crate::start::{StartError, build_core, new_id, own_address};
-use crate::store::DataDir;
-use crate::waiters::{QueryWaiter, QueryWaiters};
+use crate::host::start::{StartError, build_core, new_id, own_address};
+use crate::host::state_files::DataDir;
+use crate::host::waiters::{QueryWaiter, QueryWaiters};
 use agent_core::{AgentCore, Output, ReloadableConfig, SavedStateVersions};
 use base::{Machine, Time};
 use bytes::Bytes;

@@ -1,8 +1,8 @@
 //! Joins other agents by address, and detects if Consul listens at such an address instead.
 
 use super::GossipHost;
-use crate::options::GossipPool;
-use crate::ports::with_default_port;
+use crate::config::options::GossipPool;
+use crate::host::ports::with_default_port;
 use base::Time;
 use registry::{Registry, WatchTopic};
 use std::collections::{BTreeMap, BTreeSet};

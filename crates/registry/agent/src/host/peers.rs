@@ -1,8 +1,8 @@
 //! The TCP side of the gossip port: requests from and to other agents.
 
 use super::GossipHost;
-use crate::peer_requests::{PeerRequestEnvelope, PendingPeerRequest};
-use crate::rpc::{self, IncomingConnection, IncomingRequest, RpcKind};
+use crate::host::peer_requests::{PeerRequestEnvelope, PendingPeerRequest};
+use crate::host::rpc::{self, IncomingConnection, IncomingRequest, RpcKind};
 use crate::servers::ServerEndpoint;
 use keyring::KeyringCommand;
 use std::net::SocketAddr;

@@ -1,7 +1,7 @@
 //! Persists an agent's state for its next start.
 
 use super::GossipHost;
-use crate::clock::wall_time;
+use crate::host::clock::wall_time;
 use consul::acl::StoredAcls;
 use std::io;
 use std::sync::atomic::Ordering;
@@ -62,7 +62,7 @@ impl GossipHost {
         }
     }
 
-    pub(crate) fn data_dir(&self) -> Option<&crate::store::DataDir> {
+    pub(crate) fn data_dir(&self) -> Option<&crate::host::state_files::DataDir> {
         self.0.store.as_ref()
     }
 

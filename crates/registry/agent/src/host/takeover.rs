@@ -2,10 +2,10 @@
 
 use super::GossipHost;
 use crate::AgentOptions;
-use crate::consul_maintenance::maintenance_checks;
-use crate::consul_registrations::{SavedRegistration, read_newer_files, read_registrations};
-use crate::consul_tokens::read_agent_tokens;
-use crate::start::StartError;
+use crate::from_consul::maintenance::maintenance_checks;
+use crate::from_consul::registrations::{SavedRegistration, read_newer_files, read_registrations};
+use crate::from_consul::tokens::read_agent_tokens;
+use crate::host::start::StartError;
 use agent_core::ReloadableConfig;
 use consul::{ApiRequest, ResponseOrWait};
 use std::io;

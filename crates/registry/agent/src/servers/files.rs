@@ -15,8 +15,8 @@
 
 use super::connection::server_certificate_name;
 use crate::config::TlsVersion;
-use crate::options::{AgentOptions, RAFT_PORT};
-use crate::settings::tls_options;
+use crate::config::options::{AgentOptions, RAFT_PORT};
+use crate::config::settings::tls_options;
 use rcgen::{CertificateParams, KeyPair};
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -55,7 +55,7 @@ pub fn member_config_path(data_dir: &Path) -> PathBuf {
 
 impl MemberFiles {
     pub(super) fn in_data_dir(data_dir: &Path) -> MemberFiles {
-        let directory = crate::store::own_directory(data_dir).join("server");
+        let directory = crate::host::state_files::own_directory(data_dir).join("server");
         // The files name each other, and commands read them from any working directory.
         MemberFiles { directory: std::path::absolute(&directory).unwrap_or(directory) }
     }

@@ -10,7 +10,7 @@
 use super::files::{find_server, server_line};
 use super::renaming::other_holder;
 use super::requests::ServerReport;
-use crate::cluster_view::ClusterView;
+use crate::store::cluster_view::ClusterView;
 use wire::quorum::{Membership, PeerType};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -130,7 +130,7 @@ fn choose_founders(
 #[cfg(test)]
 mod tests {
     use super::{ClusterView, FirstStep, ServerReport, first_step};
-    use crate::cluster_view::KnownServer;
+    use crate::store::cluster_view::KnownServer;
     use member_status::MemberStatus;
 
     /// Servers without data that all see each other.

@@ -9,7 +9,7 @@
 
 use super::files::{find_server, host_label, label_of, name_of, server_line};
 use super::requests::ServerReport;
-use crate::cluster_view::{ClusterView, KnownServer};
+use crate::store::cluster_view::{ClusterView, KnownServer};
 use std::collections::BTreeMap;
 use wire::quorum::{Membership, PeerType, ServerSpec};
 

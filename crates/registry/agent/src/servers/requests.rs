@@ -1,7 +1,7 @@
 //! The requests that a server answers for other agents.
 
-use crate::datacenters::ForwardedResponse;
-use crate::peer_requests::ForwardedHttpRequest;
+use crate::api::datacenters::ForwardedResponse;
+use crate::host::peer_requests::ForwardedHttpRequest;
 use bytes::Bytes;
 use consul::ApiResponse;
 use member_status::MemberStatus;

@@ -3,7 +3,7 @@
 use super::connection::ServerDialer;
 use super::files::{MemberFiles, label_of, name_of};
 use super::requests::{ServerReport, ServerRequest};
-use crate::options::AgentOptions;
+use crate::config::options::AgentOptions;
 use member_status::MemberStatus;
 use std::net::SocketAddr;
 use std::sync::Arc;

@@ -4,7 +4,7 @@
 use super::files::{find_server, label_of, name_of};
 use super::member::EmbeddedMember;
 use super::renaming::{holder, lines_with, other_holder};
-use crate::ensemble::EnsembleError;
+use crate::store::ensemble::EnsembleError;
 use consul::acl::{AccessLevel, ResourceKind};
 use consul::{ApiRequest, ApiResponse, QuorumEndpoint};
 use member_status::MemberStatus;
