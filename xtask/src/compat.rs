@@ -38,7 +38,9 @@ pub(crate) fn check(complaints: &mut Vec<String>) -> Result<()> {
         need(format!("| `{}` |", word.name()), "word");
     }
     if text != regenerate_page(&text)? {
-        complaints.push("docs/compatibility.md: configuration keys are stale: cargo xtask compat".to_owned());
+        complaints.push(
+            "docs/compatibility.md: configuration keys are stale: cargo xtask compat".to_owned(),
+        );
     }
     Ok(())
 }
@@ -51,8 +53,10 @@ pub(crate) fn write_generated_rows() -> Result<()> {
 }
 
 fn regenerate_page(text: &str) -> Result<String> {
-    let (before, rest) = text.split_once(BEGIN_MARKER).context("docs/compatibility.md has no begin mark")?;
-    let (_, after) = rest.split_once(END_MARKER).context("docs/compatibility.md has no end mark")?;
+    let (before, rest) =
+        text.split_once(BEGIN_MARKER).context("docs/compatibility.md has no begin mark")?;
+    let (_, after) =
+        rest.split_once(END_MARKER).context("docs/compatibility.md has no end mark")?;
     let rows = config::keys::compat_rows().join("\n");
     Ok(format!("{before}{BEGIN_MARKER}\n{TABLE_HEAD}\n{rows}\n{END_MARKER}{after}"))
 }

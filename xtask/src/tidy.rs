@@ -136,14 +136,8 @@ fn check_versions(complaints: &mut Vec<String>) -> Result<()> {
 }
 
 /// The pages that the root directory must contain.
-const REQUIRED_PAGES: &[&str] = &[
-    "README.md",
-    "ARCHITECTURE.md",
-    "CHANGELOG.md",
-    "CONTRIBUTING.md",
-    "SECURITY.md",
-    "LICENSE",
-];
+const REQUIRED_PAGES: &[&str] =
+    &["README.md", "ARCHITECTURE.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "LICENSE"];
 
 /// Strings that no source file may contain: markers of unfinished work, and paths outside of the
 /// project.

@@ -13,7 +13,6 @@ use crate::servers::ServerKind;
 use crate::signals::{KilledOnDrop, signal};
 use anyhow::{Context, Result, bail, ensure};
 use base::Rng;
-use test_env::databases::{DatabaseKind as Software, DatabaseServer};
 use middleware::PythonTellerServices;
 use quorate_client::Client;
 use quorate_tx::{Coordinator, Error, MariaDb, Postgres};
@@ -28,6 +27,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::{Duration, Instant};
+use test_env::databases::{DatabaseKind as Software, DatabaseServer};
 use test_env::free_port;
 use tokio::runtime::Runtime;
 

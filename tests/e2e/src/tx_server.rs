@@ -96,7 +96,8 @@ pub fn python_command(program: &str) -> Result<Command> {
     let python = tool_cache_dir()?.join("drivers/bin/python");
     python.metadata().with_context(|| format!("{}: run .ci/install", python.display()))?;
     let mut command = Command::new(python);
-    let paths = ["python", "tests/interop", "tests/interop/support"].map(|path| repository_root().join(path));
+    let paths = ["python", "tests/interop", "tests/interop/support"]
+        .map(|path| repository_root().join(path));
     command.env("PYTHONPATH", std::env::join_paths(paths)?).env("PYTHONDONTWRITEBYTECODE", "1");
     command.arg(repository_root().join("tests/interop/transactions").join(program));
     Ok(command)

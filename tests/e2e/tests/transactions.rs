@@ -1,7 +1,6 @@
 //! Transactions over real databases: the bank workload, Python clients, and operator commands.
 
 use anyhow::{Context, Result, ensure};
-use test_env::databases::{DatabaseKind as Software, DatabaseServer as Database, PgBouncer};
 use e2e::bank::{self, TellerProgram};
 use e2e::operator::wait_within;
 use e2e::servers::{Config, Server, ServerKind, number_from_env, quorate_command, tool_cache_dir};
@@ -11,6 +10,7 @@ use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
+use test_env::databases::{DatabaseKind as Software, DatabaseServer as Database, PgBouncer};
 use test_env::free_port;
 
 fn run_bank(tellers: TellerProgram<'_>, seconds: u64) -> Result<()> {

@@ -1,8 +1,8 @@
 //! ACLs and identities. If the server has stored an ACL, it must accept that ACL again as input.
 
+use jute::{Encode, Reader, Writer};
 use keeper::auth;
 use keeper::auth::{Config, DigestAlg};
-use jute::{Encode, Reader, Writer};
 use std::net::{IpAddr, Ipv6Addr};
 use wire::{Acl, AuthId, EncodedAclList, perms};
 

@@ -126,11 +126,13 @@ fn gate_steps(commit: u64) -> Vec<Step> {
         samples.chain(explore).map(|step| step.with_binary(BinaryProfile::Test).in_background()),
     );
     steps.push(
-        step("lab", "tests/interop/pages/lab/browser \"$QUORATE_BIN\"").with_binary(BinaryProfile::Test),
+        step("lab", "tests/interop/pages/lab/browser \"$QUORATE_BIN\"")
+            .with_binary(BinaryProfile::Test),
     );
     let engine = ["zab", "raft", "paxos", "totem"][(commit % 4) as usize];
-    let demo =
-        format!("DEMO_ENGINES={engine} tests/interop/pages/console/browser \"$QUORATE_BIN\" failover");
+    let demo = format!(
+        "DEMO_ENGINES={engine} tests/interop/pages/console/browser \"$QUORATE_BIN\" failover"
+    );
     steps.push(step("demo", demo).with_binary(BinaryProfile::Test));
     steps.extend(
         client_steps()
@@ -243,7 +245,10 @@ fn release_steps() -> impl Iterator<Item = Step> {
             format!("tests/interop/kazoo-suite/run --ensemble {}", server_command_argument("")),
         ),
         step("consul", "tests/interop/registry/beside-consul \"$QUORATE_BIN\""),
-        step("consul-operations", "tests/interop/registry/operations-beside-consul \"$QUORATE_BIN\""),
+        step(
+            "consul-operations",
+            "tests/interop/registry/operations-beside-consul \"$QUORATE_BIN\"",
+        ),
         step("consul-move", "tests/interop/registry/move-from-consul \"$QUORATE_BIN\""),
         step("consul-servers", "tests/interop/registry/replace-servers \"$QUORATE_BIN\""),
         step("patroni", "tests/interop/registry/patroni \"$QUORATE_BIN\""),
@@ -375,7 +380,10 @@ fn client_steps() -> impl Iterator<Item = Step> {
         step("tours", format!("tests/interop/tours/serve {}", server_command_argument(""))),
         step("toolkits", "tests/interop/zookeeper/toolkits \"$QUORATE_BIN\""),
         step("prometheus", "tests/interop/deployment/prometheus \"$QUORATE_BIN\""),
-        step("registry", format!("{} tests/interop/registry/clients \"$QUORATE_BIN\"", python("consul"))),
+        step(
+            "registry",
+            format!("{} tests/interop/registry/clients \"$QUORATE_BIN\"", python("consul")),
+        ),
         step("bridge", "tests/interop/registry/bridges/find-each-other \"$QUORATE_BIN\""),
         step("balancers", "tests/interop/registry/balancers \"$QUORATE_BIN\""),
         step("tutorials", "tests/interop/tutorials/run \"$QUORATE_BIN\""),

@@ -10,13 +10,13 @@
 //! them equally. With the argument `apart`, the databases run on half of the cores and everything
 //! else on the other half. As in production, clients then take no CPU time from the databases.
 
-use test_env::databases::{DatabaseKind, DatabaseServer};
 use mysql_async::prelude::Queryable;
 use quorate_client::{Transaction, ZnodeMode};
 use quorate_tx::{CommitCompletion, Coordinator, MariaDb, Postgres, Resource};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
+use test_env::databases::{DatabaseKind, DatabaseServer};
 use tokio::task::JoinSet;
 use tokio_postgres::NoTls;
 

@@ -1,8 +1,8 @@
 //! Tests against a real server.
 
-use keeper::auth;
 use crate::enforcer::rewrite_acls;
 use crate::{ProtectedSubtree, parse_entry};
+use keeper::auth;
 use quorate_client::{Acl, Client, Error, ZnodeMode};
 use quorate_test::Server;
 use std::pin::pin;

@@ -1,7 +1,6 @@
 //! Messages and roles as data, for traces and the laboratory. Each protocol converts its own
 //! messages and roles to these types.
 
-
 use std::fmt::{Display, Write};
 
 /// Names and values, the most important first.

@@ -13,7 +13,6 @@
 //!   all are in use, a new client evicts the connection that has been idle longest. Clients must
 //!   send their headers and read their responses within a timeout.
 
-pub mod services;
 mod access;
 mod body;
 mod client;
@@ -23,6 +22,7 @@ mod listener;
 pub mod pages;
 mod permits;
 mod pool;
+pub mod services;
 mod target_escaping;
 mod tokens;
 mod web;

@@ -12,7 +12,6 @@
 //! for a committed branch. An active transaction of this process could also be mistaken for an
 //! abandoned one.
 
-
 use crate::contract::Outcome;
 use crate::manager::BranchIndex;
 use std::collections::{BTreeMap, BTreeSet};

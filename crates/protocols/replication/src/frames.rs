@@ -7,7 +7,6 @@
 //! Decoders never panic. They allocate memory only for bytes that have been received, not for the
 //! size that a length field claims.
 
-
 use bytes::{Buf, BufMut, Bytes};
 use crc32c::crc32c;
 

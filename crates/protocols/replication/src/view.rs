@@ -1,6 +1,5 @@
 //! Decodes the messages that Raft, Paxos and Totem have in common, for traces and the laboratory.
 
-
 use crate::EngineMessage;
 use crate::frames::split_frames;
 use crate::introduction::{AdmissionMessage, ControlFrame};

@@ -1,21 +1,21 @@
 //! A complete agent: gossip, registry, health checks, bridges, watches, the HTTP API and DNS.
 
-use crate::store::cluster_view;
-use crate::from_consul::key_move::ConsulKeyProxy;
-use crate::api::datacenters::{DatacenterRouter, WAN_GATEWAY_TAG};
-use crate::host::dispatcher::PeerRequestDispatcher;
-use crate::api::dns_server::DnsServer;
-use crate::host::GossipHost;
-use crate::api::http::HttpApi;
-use crate::store::{self, KeyStore};
-use crate::config::options::AgentOptions;
-use crate::servers::{MemberFailure, ServerAcceptor, ServerEndpoint};
-use crate::config::settings::ReloadableSettings;
-use crate::host::start::StartError;
-use crate::api::watches::WatchRunner;
 use crate::api::acl_warnings;
-use crate::bridges::zookeeper_runner;
+use crate::api::datacenters::{DatacenterRouter, WAN_GATEWAY_TAG};
+use crate::api::dns_server::DnsServer;
+use crate::api::http::HttpApi;
+use crate::api::watches::WatchRunner;
 use crate::bridges;
+use crate::bridges::zookeeper_runner;
+use crate::config::options::AgentOptions;
+use crate::config::settings::ReloadableSettings;
+use crate::from_consul::key_move::ConsulKeyProxy;
+use crate::host::GossipHost;
+use crate::host::dispatcher::PeerRequestDispatcher;
+use crate::host::start::StartError;
+use crate::servers::{MemberFailure, ServerAcceptor, ServerEndpoint};
+use crate::store::cluster_view;
+use crate::store::{self, KeyStore};
 use registry::model::{RecordKey, RecordValue};
 use rustix::process::{Resource, getrlimit};
 use std::collections::BTreeSet;

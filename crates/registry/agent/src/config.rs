@@ -16,9 +16,6 @@
 //! `slot` checks and stores the value, and `rules` checks combinations of keys.
 
 pub(crate) mod acl_files;
-pub(crate) mod service_files;
-pub(crate) mod options;
-pub(crate) mod settings;
 mod decode;
 mod definitions;
 mod document;
@@ -28,7 +25,10 @@ mod merge;
 mod message;
 mod model;
 mod network;
+pub(crate) mod options;
 mod rules;
+pub(crate) mod service_files;
+pub(crate) mod settings;
 mod slot;
 mod sockaddr;
 mod sources;

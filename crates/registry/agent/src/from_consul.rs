@@ -2,7 +2,7 @@
 //! datacenter.
 
 pub(crate) mod acl_import;
+pub(crate) mod key_move;
 pub(crate) mod maintenance;
 pub(crate) mod registrations;
 pub(crate) mod tokens;
-pub(crate) mod key_move;

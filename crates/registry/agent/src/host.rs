@@ -5,31 +5,31 @@
 
 pub(crate) mod clock;
 pub(crate) mod dispatcher;
+mod events;
+mod joining;
 pub(crate) mod key_rotation;
 pub(crate) mod peer_requests;
+mod peers;
+mod persistence;
 pub(crate) mod ports;
 pub(crate) mod rpc;
 pub(crate) mod start;
 pub(crate) mod state_files;
-pub(crate) mod waiters;
-mod events;
-mod joining;
-mod peers;
-mod persistence;
 mod takeover;
+pub(crate) mod waiters;
 
 pub(crate) use joining::ResolveMode;
 pub(crate) use persistence::SaveScope;
 
-use crate::host::clock::{AlarmClock, wall_time};
 use crate::config::options::{AgentOptions, GossipPool};
+use crate::host::clock::{AlarmClock, wall_time};
 use crate::host::peer_requests::PeerInbox;
 use crate::host::ports;
 use crate::host::rpc::{self, RpcKind};
-use crate::servers::ServerEndpoint;
 use crate::host::start::{StartError, build_core, new_id, own_address};
 use crate::host::state_files::DataDir;
 use crate::host::waiters::{QueryWaiter, QueryWaiters};
+use crate::servers::ServerEndpoint;
 use agent_core::{AgentCore, Output, ReloadableConfig, SavedStateVersions};
 use base::{Machine, Time};
 use bytes::Bytes;

@@ -26,26 +26,26 @@
 mod agent;
 mod api;
 pub mod bridges;
-mod from_consul;
-mod store;
 pub mod config;
+mod from_consul;
 mod host;
 mod servers;
+mod store;
 
 pub use crate::bridges::zookeeper::BridgeTarget as Bridge;
-pub use config::acl_files::parse_rules;
-pub use from_consul::acl_import::{AclImportReport, import_acls};
 pub use agent::{Agent, ControlRequest};
+pub use api::explain::{InstanceExplanation, ReasonJson};
+pub use config::acl_files::parse_rules;
+pub use config::options::{AgentOptions, EnsembleCredentials, GossipPool, WanOptions};
+pub use from_consul::acl_import::{AclImportReport, import_acls};
 pub use from_consul::key_move::{
     ConsulExport, ConsulImportReport, ConsulStopCheck, export_consul, import_consul,
 };
-pub use store::ensemble::check_ensemble_acls;
-pub use api::explain::{InstanceExplanation, ReasonJson};
 pub use host::GossipHost;
+pub use host::start::{StartError, new_id};
 pub use keyring::{InvalidKeyError, KEY, KeyFileError, Keyring};
-pub use config::options::{AgentOptions, EnsembleCredentials, GossipPool, WanOptions};
 pub use servers::{
     MemberFailure, MemberRunner, RunningMember, ServerStatusReader, member_config_path,
 };
-pub use host::start::{StartError, new_id};
+pub use store::ensemble::check_ensemble_acls;
 pub use web::percent_encode;

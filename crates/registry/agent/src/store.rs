@@ -1,18 +1,18 @@
 //! Where an agent gets keys, sessions and stored ACLs.
 
-pub(crate) mod ensemble;
+pub(crate) mod acl_passes;
 pub(crate) mod choice;
 pub(crate) mod cluster_view;
-pub(crate) mod acl_passes;
+pub(crate) mod ensemble;
 
 use crate::agent::ControlRequest;
-use crate::store::cluster_view::ClusterWatch;
-use crate::store::ensemble::EnsembleClient;
-use crate::host::GossipHost;
 use crate::config::options::AgentOptions;
-use crate::servers::{EmbeddedMember, Forwarder, member_config_path};
+use crate::host::GossipHost;
 use crate::host::start::StartError;
 use crate::host::state_files;
+use crate::servers::{EmbeddedMember, Forwarder, member_config_path};
+use crate::store::cluster_view::ClusterWatch;
+use crate::store::ensemble::EnsembleClient;
 use std::time::Duration;
 use tokio::sync::mpsc;
 

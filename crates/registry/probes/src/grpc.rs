@@ -11,10 +11,10 @@ use hyper::header::{CONTENT_TYPE, HeaderMap, TE};
 use hyper::rt::Executor;
 use hyper::{Request, Response, StatusCode};
 use hyper_util::rt::TokioIo;
-use web::services::{HostPort, TlsClientConfigs, connect, decode_for_display, error_with_cause};
 use std::future::Future;
 use std::sync::{Arc, Mutex, PoisonError};
 use tokio::task::JoinSet;
+use web::services::{HostPort, TlsClientConfigs, connect, decode_for_display, error_with_cause};
 
 pub(crate) async fn run(
     address: &str,

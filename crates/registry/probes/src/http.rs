@@ -12,13 +12,13 @@ use hyper::header::LOCATION;
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use registry::model::{OUTPUT_MAX, Status};
+use std::future::Future;
+use std::pin::pin;
+use web::ConnectionIo;
 use web::services::{
     RequestUrl, SecretRedactor, Timeout, TlsClientConfigs, TlsParams, build_request, connect,
     error_with_cause, parse_headers, read_body_prefix,
 };
-use std::future::Future;
-use std::pin::pin;
-use web::ConnectionIo;
 
 /// The request that a check makes.
 #[derive(Clone, Copy, Debug)]

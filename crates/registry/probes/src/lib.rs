@@ -22,8 +22,8 @@ pub use web::services::TlsClientConfigs;
 
 use health::{CheckKind, CheckResult, TlsVerification, ValidDefinition};
 use registry::model::{OUTPUT_MAX, Status};
-use web::services::{Timeout, TlsParams};
 use std::fmt::Display;
+use web::services::{Timeout, TlsParams};
 
 /// Runs a check once. Requires a tokio runtime with I/O and time enabled.
 ///

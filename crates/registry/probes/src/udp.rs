@@ -3,9 +3,9 @@
 //! The check fails if there is no response, because nothing else distinguishes a hung server from a
 //! working one.
 
-use web::services::HostPort;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
 use tokio::net::{UdpSocket, lookup_host};
+use web::services::HostPort;
 
 pub(crate) async fn run(address: &str) -> Result<(), String> {
     let HostPort { host, port } = HostPort::parse(address)?;

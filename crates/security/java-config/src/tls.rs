@@ -5,7 +5,6 @@
 //! settings. This module has no cryptography and does no I/O, so that a program can parse the
 //! settings without that crate.
 
-
 use std::fmt;
 use std::path::PathBuf;
 

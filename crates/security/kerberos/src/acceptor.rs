@@ -7,7 +7,7 @@ use crate::names::PrincipalMapper;
 use crate::server_keys::ServerKeys;
 use crate::target::canonical_name;
 use sasl::members::Hosts;
-use sasl::{Acceptor, AcceptorStep, AuthError, AuthSuccess, Krb5Location, AcceptorExchange};
+use sasl::{Acceptor, AcceptorExchange, AcceptorStep, AuthError, AuthSuccess, Krb5Location};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -113,7 +113,10 @@ impl AcceptorExchange for GssapiServerExchange {
 
 impl GssapiServerExchange {
     /// Offers no security layer, so later traffic on the connection is not wrapped.
-    fn offer_security_layer(&mut self, mut context: SecurityContext) -> Result<AcceptorStep, AuthError> {
+    fn offer_security_layer(
+        &mut self,
+        mut context: SecurityContext,
+    ) -> Result<AcceptorStep, AuthError> {
         let offer = context.sign(&NO_PROTECTION).map_err(AuthError::Other)?;
         self.state = ExchangeState::Offered(context);
         Ok(AcceptorStep::Challenge(offer))

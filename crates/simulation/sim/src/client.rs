@@ -1,12 +1,12 @@
 //! A simulated client. It keeps a session across reconnects and records everything that it sends
 //! and receives for `checker`.
 
-use keeper::auth;
 use crate::codec;
 use crate::greedy::GreedyClient;
 use crate::workload::Workload;
 use base::{Rng, Time};
 use jute::{Decode, Encode, Reader};
+use keeper::auth;
 use sim_kit::checker::{ConnectionEnding, ConnectionRecord, Op, Request, ServerFrame, Violation};
 use std::collections::VecDeque;
 use std::time::Duration;

@@ -80,12 +80,12 @@ pub use replay::ReplaySpec;
 pub use report::{Coverage, RareCase, Report};
 pub use sim_kit::Fault;
 
-use keeper::auth;
 use base::{Rng, Time};
 use broadcast::EngineKind;
 use client::SimClient;
 use events::{Event, World};
 use keeper::LocalSessionMode;
+use keeper::auth;
 use sim_kit::RunContext;
 use std::time::Duration;
 

@@ -4,13 +4,13 @@
 //! needs a quorum of the new configuration, so that the old and new quorums overlap. A
 //! configuration may take effect on a member only after it is decided.
 
-use keeper::auth;
 use crate::client::SimClient;
 use crate::events::{StepResult, World};
 use crate::machine::SimMachine;
 use crate::report::RareCase;
 use crate::workload::Workload;
 use base::{Rng, Time};
+use keeper::auth;
 use sim_kit::Simulation;
 use sim_kit::checker::{Configuration, Op, RequestedReconfig, Violation};
 use std::time::Duration;

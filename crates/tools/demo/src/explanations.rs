@@ -191,7 +191,8 @@ mod tests {
 
     #[test]
     fn every_action_links_to_an_existing_lesson() {
-        let files = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../simulation/lab/lessons"));
+        let files =
+            std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../../simulation/lab/lessons"));
         let names = files.unwrap().map(|file| file.unwrap().file_name().into_string().unwrap());
         let lessons: Vec<_> = names.map(|it| it.split_once('-').unwrap().1.to_owned()).collect();
         for (id, engine) in ProcessId::all().flat_map(|id| EngineKind::ALL.map(|it| (id, it))) {

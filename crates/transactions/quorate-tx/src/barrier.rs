@@ -6,7 +6,6 @@
 //! they run at the same time. The sender of a message and its [`CheckBack`] compete for a row in the
 //! same way.
 
-
 use crate::is_name;
 use crate::postgres::{CLOSE_COMMIT_GUARD, DECLARE_COMMIT_GUARD};
 use mysql_async::TxOpts;

@@ -1,7 +1,6 @@
 //! Branches that clients prepare on their own connections, in MariaDB and MySQL.
 
 use crate::fixture::{Fixture, TIME, soon, transfer};
-use test_env::databases::DatabaseKind;
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use quorate_tx::{
@@ -9,6 +8,7 @@ use quorate_tx::{
     TransactionOwner,
 };
 use quorate_tx::{Transaction, parse_id};
+use test_env::databases::DatabaseKind;
 use tokio::task::JoinSet;
 
 async fn lend(transaction: &mut Transaction, shop: &MariaDb) -> BranchStatements {

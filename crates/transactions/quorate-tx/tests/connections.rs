@@ -1,7 +1,6 @@
 //! Tests of connection pools, of external poolers, and of which server a connection reaches.
 
 use crate::fixture::{Fixture, TIME, transfer};
-use test_env::databases::{DatabaseKind, DatabaseServer, PgBouncer};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use quorate_tx::{
@@ -9,6 +8,7 @@ use quorate_tx::{
     Resource,
 };
 use std::time::Duration;
+use test_env::databases::{DatabaseKind, DatabaseServer, PgBouncer};
 use test_env::free_port;
 use tokio::task::JoinSet;
 

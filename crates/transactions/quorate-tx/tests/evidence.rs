@@ -1,11 +1,11 @@
 //! Tests which database responses allow a sweep to delete the record of a commit.
 
 use crate::fixture::{Fixture, TIME, children, soon, transfer};
-use test_env::databases::{DatabaseKind, DatabaseServer};
 use quorate_client::{Client, ZnodeMode};
 use quorate_tx::{
     BranchName, Coordinator, MariaDb, Outcome, Postgres, Resource, TransactionOwner, parse_id,
 };
+use test_env::databases::{DatabaseKind, DatabaseServer};
 use test_env::free_port;
 
 /// Creates the state of a process that crashed after its decision: a record, and a prepared branch

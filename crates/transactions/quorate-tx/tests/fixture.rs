@@ -1,10 +1,10 @@
 //! The test fixture: a bank in PostgreSQL, a shop in MariaDB, and an ensemble.
 
-use test_env::databases::{DatabaseKind, DatabaseServer};
 use mysql_async::prelude::Queryable;
 use quorate_client::Client;
 use quorate_tx::{Coordinator, CoordinatorBuilder, Error, MariaDb, Postgres, Transaction};
 use std::time::{Duration, Instant};
+use test_env::databases::{DatabaseKind, DatabaseServer};
 use test_env::free_port;
 use tokio_postgres::NoTls;
 

@@ -2,10 +2,10 @@
 
 use crate::fixture::{Fixture, TIME, soon, transfer};
 use crate::programs::deadlock;
-use test_env::databases::{DatabaseKind, PgBouncer};
 use mysql_async::Conn;
 use mysql_async::prelude::Queryable;
 use quorate_tx::{AbortCause, Coordinator, Error, Postgres, Transaction};
+use test_env::databases::{DatabaseKind, PgBouncer};
 use test_env::free_port;
 
 const TAKE: &str = "UPDATE accounts SET balance = balance - 1 WHERE id = 1";

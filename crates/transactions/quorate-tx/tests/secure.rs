@@ -1,11 +1,11 @@
 //! TLS connections to both databases.
 
-use test_env::databases::{DatabaseKind, DatabaseServer};
 use mysql_async::prelude::Queryable;
 use quorate_tx::{CommitCompletion, Coordinator, MariaDb, Postgres};
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair};
 use std::time::Duration;
 use tempfile::NamedTempFile;
+use test_env::databases::{DatabaseKind, DatabaseServer};
 use test_env::free_port;
 
 /// A certificate for `localhost`, from a CA that the operating system does not trust.

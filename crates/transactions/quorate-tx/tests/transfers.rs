@@ -2,9 +2,9 @@
 
 use crate::fixture::{Fixture, TIME, children, soon, transfer};
 use crate::witness::MockResource;
-use test_env::databases::{DatabaseKind, DatabaseServer};
 use mysql_async::prelude::Queryable;
 use quorate_tx::{AbortCause, CommitCompletion, Error, MariaDb, Postgres, ResourceFailure};
+use test_env::databases::{DatabaseKind, DatabaseServer};
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]

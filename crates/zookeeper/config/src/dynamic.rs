@@ -12,7 +12,6 @@
 //! one exception: it converts a UTF-16 file to ASCII with escapes, because ZooKeeper cannot read
 //! UTF-16.
 
-
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 

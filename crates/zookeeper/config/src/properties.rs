@@ -9,7 +9,6 @@
 //! The parser never panics. Its memory use is proportional to the size of its input, and that size
 //! is limited.
 
-
 use std::sync::Arc;
 
 use crate::error::{Error, SourceLocation};

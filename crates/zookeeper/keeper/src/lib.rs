@@ -18,10 +18,10 @@
 //! - A member closes its client connections when it changes its role. The exception is a standalone
 //!   server whose disk has failed, which keeps serving reads.
 
-pub mod auth;
 mod admission;
 mod ages;
 mod audit;
+pub mod auth;
 mod clients;
 mod config;
 mod connection;

@@ -5,8 +5,8 @@
 //! configuration file only states which settings the member wants. Because the settings come from
 //! the log, replaying a request gives its original result, even if the file has changed since.
 
-use crate::auth;
 use crate::Config;
+use crate::auth;
 use jute::{Reader, put_string};
 use wire::quorum::OrderedRequest;
 

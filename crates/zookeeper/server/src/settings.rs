@@ -12,7 +12,6 @@ pub(crate) mod start_error;
 pub(crate) mod tickets;
 pub(crate) mod udp;
 
-use keeper::auth;
 use crate::peers::PeerDialer;
 use crate::peers::{self, PeerAuthenticator, PeerSettings};
 use crate::process::memory::{MemoryBudget, SystemMemoryLimit};
@@ -22,8 +21,9 @@ use config::{
     OwnSaslCredentials, SnapshotCompression, TlsMode,
 };
 use engine::EngineConfigError;
-use member_status::{Whitelist, Word};
 use keeper::ThrottleConfig;
+use keeper::auth;
+use member_status::{Whitelist, Word};
 use node::{CheckpointConfig, EngineKind, RecentEntryLimits, SnapshotOptions};
 use sasl::Credentials;
 use sasl::members::MemberHosts;

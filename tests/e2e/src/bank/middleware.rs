@@ -7,12 +7,12 @@ use crate::signals::{KilledOnDrop, signal};
 use crate::tx_server::{TxServer, python_command};
 use anyhow::{Result, ensure};
 use base::Rng;
-use test_env::databases::{DatabaseServer, PgBouncer};
 use rustix::process::Signal;
 use std::net::TcpStream;
 use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
+use test_env::databases::{DatabaseServer, PgBouncer};
 use test_env::free_port;
 
 pub(super) struct PythonTellerServices {

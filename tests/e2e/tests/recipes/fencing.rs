@@ -1,12 +1,12 @@
 //! Fencing tokens: a store that checks the token is safe from a lock holder that was paused.
 
 use anyhow::{Result, ensure};
-use test_env::databases::{DatabaseKind as Software, DatabaseServer as Database};
 use e2e::interop_client::InteropClient;
 use e2e::servers::{Config, Server, ServerKind, quorate_command};
 use e2e::signals::signal;
 use rustix::process::Signal;
 use std::process::Stdio;
+use test_env::databases::{DatabaseKind as Software, DatabaseServer as Database};
 
 /// The SQL statement from docs/libraries/recipes.md.
 fn update(text: &str) -> String {

@@ -3,7 +3,6 @@
 //! All sides use the same certificate, which is in the trust store. The files are in the test data
 //! of the `tls` crate.
 
-use keeper::auth;
 use crate::operating::admin::ask;
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
@@ -11,6 +10,7 @@ use e2e::faults::{self, Fault, FaultCampaign};
 use e2e::load::create_open_znode;
 use e2e::play::Client;
 use e2e::servers::{Config, Server, ServerKind, quorate_command, reference_kind, repository_root};
+use keeper::auth;
 use std::path::Path;
 use std::process::Command;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

@@ -1,6 +1,8 @@
 //! PgBouncer in transaction mode, in front of a PostgreSQL server.
 
-use crate::databases::{DatabaseServer, POSTGRES_USER, START_TIME_MAX, command_as_server_user, new_temp_dir};
+use crate::databases::{
+    DatabaseServer, POSTGRES_USER, START_TIME_MAX, command_as_server_user, new_temp_dir,
+};
 use anyhow::{Context, Result, ensure};
 use std::fs;
 use std::net::TcpStream;

@@ -1,11 +1,11 @@
 //! Opens TCP connections, with or without TLS.
 
+use crate::ConnectionIo;
 use crate::services::TlsClientConfigs;
 use crate::services::address::HostPort;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::ServerName;
-use crate::ConnectionIo;
 
 /// TLS parameters for a connection.
 #[derive(Clone, Copy, Debug)]

@@ -5,6 +5,7 @@ use crate::services::{
     RequestUrl, SecretRedactor, Timeout, TlsClientConfigs, TlsParams, build_request, connect,
     parse_headers,
 };
+use crate::{ConnectionIo, ConnectionPool};
 use hyper::body::Incoming;
 use hyper::header::{CONNECTION, CONTENT_LENGTH, HeaderValue};
 use hyper::{Method, Uri};
@@ -12,7 +13,6 @@ use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use crate::{ConnectionIo, ConnectionPool};
 
 /// An idempotent request: it may be delivered twice.
 #[derive(Clone, Copy, Debug)]

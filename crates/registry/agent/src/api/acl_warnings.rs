@@ -1,8 +1,8 @@
 //! Tells the operator when access control is not what this agent's files suggest.
 
 use crate::config::acl_files::is_unknown_secret;
-use crate::host::GossipHost;
 use crate::config::options::AgentOptions;
+use crate::host::GossipHost;
 use agent_core::AclConsistencyReport;
 use consul::acl::TokenStore;
 use std::time::Duration;

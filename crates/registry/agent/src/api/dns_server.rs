@@ -1,10 +1,10 @@
 //! Serves DNS over UDP and TCP.
 
 use crate::api::datacenters::DatacenterRouter;
+use crate::api::recursors::Recursors;
 use crate::host::GossipHost;
 use crate::host::peer_requests::ForwardedDnsQuery;
 use crate::host::ports;
-use crate::api::recursors::Recursors;
 use crate::host::start::StartError;
 use consul::acl::TokenPermissions;
 use dns::{NameServer, Transport};

@@ -8,14 +8,14 @@ mod server_endpoints;
 mod stored_endpoints;
 
 use crate::agent::ControlRequest;
-use crate::store::cluster_view::{ClusterView, ClusterWatch};
 use crate::api::datacenters::{self, DatacenterRouter};
+use crate::api::notes_endpoint;
+use crate::config::options::AgentOptions;
+use crate::host::peer_requests;
+use crate::host::waiters::QueryWaiter;
 use crate::host::{GossipHost, ResolveMode, SaveScope};
 use crate::store::KeyStore;
-use crate::config::options::AgentOptions;
-use crate::host::waiters::QueryWaiter;
-use crate::api::notes_endpoint;
-use crate::host::peer_requests;
+use crate::store::cluster_view::{ClusterView, ClusterWatch};
 use base::Time;
 use consul::acl::TokenPermissions;
 use consul::{

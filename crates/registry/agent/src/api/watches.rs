@@ -4,10 +4,10 @@
 //! before. The watch does not query while its handler runs, so a slow handler misses intermediate
 //! results.
 
-use crate::config::{HttpHandlerConfig, SettingLocation, WatchConfig, WatchHandler, WatchKind};
-use crate::host::GossipHost;
 use crate::api::http::HttpApi;
 use crate::config::options::AgentOptions;
+use crate::config::{HttpHandlerConfig, SettingLocation, WatchConfig, WatchHandler, WatchKind};
+use crate::host::GossipHost;
 use crate::host::start::StartError;
 use health::{CheckDefinition, CheckKind, TlsVerification, ValidDefinition};
 use registry::model::Status;

@@ -9,10 +9,10 @@ mod imports;
 pub(crate) use imports::is_target_host;
 
 use crate::bridges::zookeeper::{BridgeSyncPlan, BridgeTarget, ZnodeWrite, plan_sync};
+use crate::config::options::AgentOptions;
+use crate::host::GossipHost;
 use crate::host::clock::wall_time;
 use crate::store::ensemble::split_connect_string;
-use crate::host::GossipHost;
-use crate::config::options::AgentOptions;
 use base::mix;
 use consul::acl::{AccessLevel, ResourceKind};
 use quorate_client::{Builder, Cache, CacheSnapshot, Error, LockGuard, Transaction, ZnodeMode};

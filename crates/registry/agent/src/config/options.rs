@@ -2,10 +2,10 @@
 
 mod from_consul;
 
-use crate::config::{Config, DefaultPolicy, PortSetting, Secret};
 use crate::api::datacenters::DATACENTER_TAG;
-use crate::servers::MemberRunner;
+use crate::config::{Config, DefaultPolicy, PortSetting, Secret};
 use crate::host::start::StartError;
+use crate::servers::MemberRunner;
 use keyring::Keyring;
 use quorate_client::{Builder, Client, Properties};
 use registry::model::AgentApi;

@@ -3,14 +3,14 @@
 //! The agent uses this code at startup and for a reload, and so does `quorate agent validate`. A
 //! reload applies the result only if all of it is valid.
 
-use crate::config::{DefinitionKind, HttpsConfig, TlsVersion};
-use crate::config::options::AgentOptions;
 use crate::api::recursors::Recursors;
-use crate::servers::{ServerAcceptor, ServerDialer};
-use crate::host::start::{StartError, random_seeded_rng};
-use crate::config::acl_files;
 use crate::bridges;
+use crate::config::acl_files;
+use crate::config::options::AgentOptions;
 use crate::config::service_files;
+use crate::config::{DefinitionKind, HttpsConfig, TlsVersion};
+use crate::host::start::{StartError, random_seeded_rng};
+use crate::servers::{ServerAcceptor, ServerDialer};
 use agent_core::{FileRegistration, ReloadableConfig};
 use dns::NameServer;
 use registry::AvailabilityPolicy;

@@ -1,12 +1,12 @@
 //! Dispatches requests from other agents to the components that handle them.
 
-use crate::from_consul::key_move::ConsulKeyProxy;
 use crate::api::datacenters::{self, DatacenterRouter, ForwardedResponse};
 use crate::api::dns_server::DnsServer;
 use crate::api::http::HttpApi;
-use crate::host::peer_requests::{PeerRequest, PeerRequestEnvelope, PendingPeerRequest};
-use crate::host::key_rotation;
 use crate::api::notes_endpoint;
+use crate::from_consul::key_move::ConsulKeyProxy;
+use crate::host::key_rotation;
+use crate::host::peer_requests::{PeerRequest, PeerRequestEnvelope, PendingPeerRequest};
 use dns::Transport;
 use minicbor::Encode;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Prepares the start of an agent: its identity, its advertised address, and its saved state.
 
-use crate::host::clock::wall_time;
 use crate::config::options::{AgentOptions, GossipPool};
+use crate::host::clock::wall_time;
 use crate::host::state_files::{self, DataDir};
 use agent_core::{AgentCore, ExpectedPeers, SavedAgentState, StartupSettings};
 use base::Rng;

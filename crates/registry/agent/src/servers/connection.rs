@@ -8,8 +8,8 @@
 use super::requests::{BODY_PART_BYTES, Hello, ServerRequest, ServerResponse};
 use crate::config::RpcTlsConfig;
 use crate::config::options::AgentOptions;
-use crate::host::rpc::ServerTransport;
 use crate::config::settings::tls_options;
+use crate::host::rpc::ServerTransport;
 use keyring::{Keyring, MessagePurpose};
 use minicbor::bytes::{ByteSlice, ByteVec};
 use minicbor::{Decode, Encode};

@@ -3,10 +3,10 @@
 use super::connection::{Caller, IDLE_MAX, REQUEST_MAX_BYTES, ServerAcceptor, ServerConnection};
 use super::member::EmbeddedMember;
 use super::requests::{ServerRequest, ServerResponse};
-use crate::store::ensemble::{EnsembleClient, EnsembleError};
 use crate::api::http::HttpApi;
 use crate::host::peer_requests::ForwardedHttpRequest;
 use crate::host::rpc::ServerTransport;
+use crate::store::ensemble::{EnsembleClient, EnsembleError};
 use consul::kv::SessionRecord;
 use consul::{ApiRequest, ApiResponse, QuorumEndpoint};
 use serde::Serialize;

@@ -8,13 +8,13 @@ mod sessions;
 
 use super::connection::{ServerConnection, ServerDialer};
 use super::requests::{ServerRequest, ServerResponse};
+use crate::config::options::AgentOptions;
+use crate::host::GossipHost;
+use crate::host::peer_requests::ForwardedHttpRequest;
+use crate::host::start::random_seeded_rng;
 use crate::store::acl_passes::AclPasses;
 use crate::store::cluster_view::{ClusterWatch, KnownServer};
 use crate::store::ensemble::ResponseMemory;
-use crate::host::GossipHost;
-use crate::config::options::AgentOptions;
-use crate::host::peer_requests::ForwardedHttpRequest;
-use crate::host::start::random_seeded_rng;
 use agent_core::ServerRotation;
 use consul::{ApiRequest, ApiResponse, QuorumEndpoint};
 use serde::de::DeserializeOwned;

@@ -1,8 +1,8 @@
 //! Makes the passes that refresh an agent's copy of the ACLs take turns. Callers that wait together
 //! share one pass.
 
-use crate::store::ensemble::EnsembleError;
 use crate::host::GossipHost;
+use crate::store::ensemble::EnsembleError;
 use base::Time;
 use consul::acl::AclUpdate;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -4,8 +4,8 @@
 //! Gossip only finds these agents. It grants them nothing, and never changes the voters.
 
 use crate::bridges::consul::BRIDGE_TAG;
-use crate::host::GossipHost;
 use crate::config::options::AgentOptions;
+use crate::host::GossipHost;
 use crate::host::state_files::read_store_id;
 use crate::store::choice::{ClaimStatus, StoreClaim, StoreUser};
 use agent_core::{AgentCore, ENSEMBLE_TAG, MEMBER_ID_TAG, STORE_CLAIM_TAG, STORE_TAG, member_tags};

@@ -24,11 +24,11 @@ pub(crate) use keys_home::{AbsentNodes, KeysHome};
 pub(crate) use response_memory::ResponseMemory;
 pub use skip_acl::check_ensemble_acls;
 
+use crate::config::options::AgentOptions;
+use crate::host::GossipHost;
+use crate::host::start::StartError;
 use crate::store::acl_passes::AclPasses;
 use crate::store::cluster_view::ClusterWatch;
-use crate::host::GossipHost;
-use crate::config::options::AgentOptions;
-use crate::host::start::StartError;
 use agent_core::{ForwardedPresence, SessionExpiryTracker};
 use consul::kv::{Operation, SessionRecord, ZnodeLayout};
 use consul::{ApiResponse, EnsembleAction, EnsembleRequest};

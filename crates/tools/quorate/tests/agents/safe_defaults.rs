@@ -1,9 +1,9 @@
 //! What an agent binds, refuses and takes over, so that no stranger reaches its data.
 
-use keeper::auth;
 use super::Agent;
 use super::access::ACL;
 use crate::command;
+use keeper::auth;
 use quorate_test::Server;
 use rustix::process::Signal;
 use std::net::{TcpListener, UdpSocket};

@@ -1,9 +1,9 @@
 //! Tokens that clients manage through the API, and that agents keep in an ensemble.
 
-use keeper::auth;
 use super::access::{ACL, TOKENS, status};
 use super::{Agent, eventually};
 use crate::command;
+use keeper::auth;
 use quorate_test::Server;
 use rustix::process::Signal;
 use serde_json::Value;

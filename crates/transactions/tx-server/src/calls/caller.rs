@@ -7,10 +7,10 @@ use crate::calls::dtm::{FAILURE, ONGOING};
 use crate::calls::policy::{PolicyViolation, ServiceCallPolicy, secret_values};
 use crate::calls::turns::CallScheduler;
 use saga_core::{StepAction, StepRequest, TccStep};
-use web::services::{IdempotentRequest, PooledHttpClient, TlsClientConfigs};
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
+use web::services::{IdempotentRequest, PooledHttpClient, TlsClientConfigs};
 
 /// The policy and the connections for all calls of one process. Clones share them.
 #[derive(Clone)]

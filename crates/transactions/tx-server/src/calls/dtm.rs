@@ -4,8 +4,8 @@ use crate::calls::caller::{ServiceCaller, ServiceProtocol, ServiceResponse};
 use crate::calls::policy::{PolicyViolation, secret_values};
 use saga_core::dtm::{DtmMode, DtmTransaction};
 use saga_core::{CallOutcome, StepAction, StepRequest, TccStep};
-use web::services::IdempotentRequest;
 use web::percent_encode;
+use web::services::IdempotentRequest;
 
 impl ServiceCaller {
     /// Sends one request of a step, if this server's policy allows it.

@@ -14,7 +14,6 @@ use hyper::body::Frame;
 use quorate_client::Client;
 use quorate_tx::Coordinator;
 use serde_json::{Value, json};
-use web::services::{IdempotentRequest, PooledHttpClient, TlsClientConfigs};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -22,6 +21,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, LazyLock, Mutex};
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
+use web::services::{IdempotentRequest, PooledHttpClient, TlsClientConfigs};
 use web::{HttpServer, PortConfig, TlsMode};
 
 pub(super) struct Fixture {

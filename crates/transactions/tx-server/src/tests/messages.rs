@@ -1,7 +1,6 @@
 //! Sagas that run if and only if their sender commits.
 
 use super::fixture::{Fixture, Server, soon};
-use test_env::databases::{DatabaseKind, DatabaseServer};
 use mysql_async::prelude::Queryable;
 use quorate_tx::Coordinator;
 use quorate_tx::barrier::{CheckBack, MYSQL_TABLE, POSTGRES_TABLE};
@@ -9,6 +8,7 @@ use quorate_tx::saga::{Call, MessageError, Saga, SagaClient, SagaState, Step};
 use serde_json::{Value, json};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
+use test_env::databases::{DatabaseKind, DatabaseServer};
 
 const MESSAGES: &str = "/v1/messages";
 const WAIT: Duration = Duration::from_secs(20);

@@ -14,8 +14,8 @@ mod limits;
 pub(crate) use limits::WriteLimitKind;
 pub use limits::WriteLimits;
 
-use crate::auth;
 use crate::Config;
+use crate::auth;
 use base::SessionId;
 use cost::{GrowthLifetime, WriteCost, WriteCostCheck};
 use memchr::memmem::Finder;

@@ -235,9 +235,9 @@ impl Config {
     pub fn is_enforced_satisfied(&self, ids: &[AuthId]) -> bool {
         match &self.enforce {
             None => true,
-            Some(schemes) => {
-                ids.iter().any(|id| schemes.contains(&id.scheme) || id.scheme == crate::auth::RESTORER)
-            }
+            Some(schemes) => ids
+                .iter()
+                .any(|id| schemes.contains(&id.scheme) || id.scheme == crate::auth::RESTORER),
         }
     }
 

@@ -1,9 +1,9 @@
 //! Read requests. They run directly in the connection, against the current tree.
 
-use crate::auth;
 use super::{
     Connection, ConnectionContext, ConnectionLimitKind, ConnectionLimits, ReplyHeaderFields,
 };
+use crate::auth;
 use crate::namespace_metrics;
 use crate::submission::ClientIdentities;
 use base::{ConnectionId, SessionId, Time};

@@ -2,8 +2,8 @@
 
 use super::read_level::READS_SCHEME;
 use super::{AfterReply, Connection, ConnectionContext, LifecyclePhase, ReplyHeaderFields};
-use crate::prepare::pending_memory;
 use crate::auth::AuthRejection;
+use crate::prepare::pending_memory;
 use base::Zxid;
 use jute::{Decode, Reader};
 use std::sync::Arc;

@@ -19,8 +19,8 @@ pub use multi::{FEW_OPERATIONS_BYTES, SubRequest, decode_multi};
 pub(crate) use multi::{creates_ephemeral, pending_memory};
 pub(crate) use reconfig::{added_second_voter, next_members};
 
-use crate::{ClientIdentities, Config, ReconfigContextFn};
 use crate::auth::{InvalidAcl, NormalizedAcl};
+use crate::{ClientIdentities, Config, ReconfigContextFn};
 use base::{SessionId, WallTime, Zxid};
 use changes::{PathIndexSlot, PendingAcl, PendingDigestPrefix, PendingZnode};
 use jute::{Encode, put_int};

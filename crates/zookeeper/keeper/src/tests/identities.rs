@@ -1,9 +1,9 @@
 //! Tests of authentication by certificate, SASL and ensemble name, including failures.
 
-use crate::auth;
 use super::harness::{Fixture, create, create_with, request};
 use super::linearizable::auth;
 use super::{delete, get, path, set, set_acl};
+use crate::auth;
 use base::SessionId;
 use jute::Encode;
 use sasl::{CLIENTS, DigestAcceptor, DigestInitiator, Initiator, InitiatorStep, Password};

@@ -17,12 +17,12 @@ use crate::status::counters::duration_distribution;
 use crate::status::role_status::RoleStatus;
 use base::{ConnectionId, SessionId, WallTime, Zxid};
 use config::Config;
+use keeper::Stats;
 use member_status::{
     ConfResponse, ConnectionInfo, ConnectionSessionInfo, DirectorySizes, DumpResponse,
     EnviResponse, ExpiryBuckets, MemberStatus, ServerDataSource, ServerMode, SocketInterest,
     SrvrResponse, WatchListEntry, WatchesByPath, WatchesBySession, WatchesSummary, Word,
 };
-use keeper::Stats;
 use metrics::Summary;
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -18,10 +18,10 @@ mod totals;
 
 pub use totals::DataSize;
 
-use keeper::auth;
 use crate::settings::{Settings, engine};
 use base::Zxid;
 use config::Config;
+use keeper::auth;
 use log::{LogEntry, StoredLog};
 use node::EngineKind;
 use node::migration::MigrateError;

@@ -1,7 +1,7 @@
 //! Why a server does not start, and the exit code for each reason.
 
-use keeper::auth;
 use crate::settings::engine::EngineConfigError;
+use keeper::auth;
 use node::RecoverError;
 use node::migration::MigrateError;
 use std::io;

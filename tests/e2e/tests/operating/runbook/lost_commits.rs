@@ -6,13 +6,13 @@ use super::sagas::Bank;
 use super::site::{expect, zoo_cfg};
 use super::write;
 use anyhow::{Context, Result, ensure};
-use test_env::databases::{DatabaseKind, DatabaseServer};
 use e2e::ensemble::Ensemble;
 use e2e::operator::{copy_directory, wait_until};
 use e2e::servers::ServerKind;
 use serde_json::{Value, json};
 use std::path::Path;
 use std::thread;
+use test_env::databases::{DatabaseKind, DatabaseServer};
 
 /// Two databases with one account each, and a saga that waits for its service.
 struct Shop {

@@ -2,11 +2,11 @@
 //! summary of all services.
 
 use super::HttpApi;
-use crate::host::clock::wall_time;
 use crate::api::explain;
-use crate::host::key_rotation;
 use crate::api::notes_endpoint;
 use crate::api::telemetry;
+use crate::host::clock::wall_time;
+use crate::host::key_rotation;
 use consul::acl::{AccessLevel, ResourceKind};
 use consul::{AgentEndpoint, ApiRequest, ApiResponse, KEYRING_PATH};
 use keyring::KeyringCommand;

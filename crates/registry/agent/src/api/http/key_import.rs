@@ -1,7 +1,9 @@
 //! The agent's side of a [move from Consul](crate::from_consul::key_move).
 
 use super::HttpApi;
-use crate::from_consul::key_move::{ASSUME_STOPPED_PARAMETER, ConsulStatus, ask_bridges_about_consul};
+use crate::from_consul::key_move::{
+    ASSUME_STOPPED_PARAMETER, ConsulStatus, ask_bridges_about_consul,
+};
 use crate::store::ensemble::{AbsentNodes, EnsembleClient, KeysHome};
 use consul::{ApiRequest, ApiResponse, ImportBatch};
 

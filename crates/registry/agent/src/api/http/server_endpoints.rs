@@ -2,8 +2,8 @@
 //! server accepts from it.
 
 use super::HttpApi;
-use crate::store::KeyStore;
 use crate::servers::Forwarder;
+use crate::store::KeyStore;
 use consul::acl::{AccessLevel, AclRequest, ResourceKind};
 use consul::{
     AgentEndpoint, ApiRequest, ApiResponse, EnsembleAction, EnsembleRequest, QuorumEndpoint,

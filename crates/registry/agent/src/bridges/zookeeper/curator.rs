@@ -3,7 +3,9 @@
 //! Spring Cloud may register a service under a name that contains slashes. The parent znodes of
 //! instances can hold arbitrary data: Curator writes a client's address there.
 
-use crate::bridges::zookeeper::plan::{DiscoveredInstance, ExportedZnode, ParsedZnode, add_meta_pair};
+use crate::bridges::zookeeper::plan::{
+    DiscoveredInstance, ExportedZnode, ParsedZnode, add_meta_pair,
+};
 use percent_encoding::percent_encode_byte;
 use quorate_client::{Instance, Json, ServiceType, UriSpec};
 use registry::model::ServiceInstance;

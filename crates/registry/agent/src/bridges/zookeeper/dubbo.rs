@@ -1,7 +1,9 @@
 //! Dubbo's layout: `BASE/INTERFACE/providers/URL`. The URL holds all information about the
 //! provider, and is form-encoded.
 
-use crate::bridges::zookeeper::plan::{DiscoveredInstance, ExportedZnode, ParsedZnode, add_meta_pair};
+use crate::bridges::zookeeper::plan::{
+    DiscoveredInstance, ExportedZnode, ParsedZnode, add_meta_pair,
+};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use registry::model::{ServiceInstance, Weights};
 use registry::view;

@@ -1,7 +1,7 @@
 //! The external nodes of a move from Consul. They have no agent that would register them again.
 
-use crate::from_consul::acl_import::{SendRequest, get_json, items, text};
 use crate::bridges::zookeeper::ORIGIN_META_KEY;
+use crate::from_consul::acl_import::{SendRequest, get_json, items, text};
 use crate::from_consul::registrations::SERVICE_FIELDS;
 use registry::view::MEMBER_CHECK;
 use serde_json::{Map, Value};

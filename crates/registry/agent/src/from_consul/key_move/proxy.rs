@@ -1,12 +1,12 @@
 //! Passes requests for keys and sessions to Consul, through an agent that has the bridge.
 
-use crate::store::cluster_view::ClusterView;
-use crate::config::ConsulBridgeConfig;
-use crate::bridges::consul::build_consul_client;
 use crate::api::datacenters::{FORWARDED_HEADERS, ForwardedResponse, ROUND_TRIP_MAX, WAIT_MAX};
+use crate::bridges::consul::build_consul_client;
+use crate::config::ConsulBridgeConfig;
 use crate::host::GossipHost;
 use crate::host::peer_requests::{ForwardedHttpRequest, PeerRequest, PeerRequestEnvelope};
 use crate::host::start::StartError;
+use crate::store::cluster_view::ClusterView;
 use consul::{ApiRequest, ApiResponse};
 use minicbor::{Decode, Encode};
 use std::io::ErrorKind;

@@ -1,9 +1,9 @@
 //! Keeps a forwarding agent's copy of the ACLs current. The copy has hashes in place of secrets.
 
 use super::{ForwardError, Forwarder, REQUEST_MAX, RETRY_DELAY};
+use crate::servers::requests::ServerRequest;
 use crate::store::acl_passes;
 use crate::store::ensemble::EnsembleError;
-use crate::servers::requests::ServerRequest;
 use consul::acl::StoredAcls;
 use tokio::time::sleep;
 

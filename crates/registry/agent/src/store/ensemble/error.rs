@@ -1,7 +1,7 @@
 //! Errors of requests to the ensemble, worded as Consul's clients expect them.
 
-use keeper::auth;
 use consul::ApiResponse;
+use keeper::auth;
 use quorate_client::Error;
 use wire::ErrorCode;
 

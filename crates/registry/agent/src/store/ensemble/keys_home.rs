@@ -6,8 +6,8 @@
 //! [`KeysHome::Consul`].
 
 use super::{EnsembleClient, EnsembleError, RETRY_DELAY};
-use crate::store::cluster_view::ClusterView;
 use crate::config::options::AgentOptions;
+use crate::store::cluster_view::ClusterView;
 use consul::kv::ZnodeLayout;
 use consul::{ApiResponse, ConsulKey, ConsulSession, ImportBatch};
 use quorate_client::{Client, Error, Stat, Transaction, if_there};

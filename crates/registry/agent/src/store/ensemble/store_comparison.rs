@@ -6,12 +6,12 @@
 //! Invariant: a verdict holds for one ZooKeeper session, because the next may be in another store.
 
 use super::{EnsembleClient, EnsembleError, REQUEST_MAX, RETRY_DELAY};
-use crate::store::cluster_view::{ClusterView, ClusterWatch, StoreRole};
 use crate::config::options::AgentOptions;
 use crate::host::state_files::read_store_id;
 use crate::store::choice::{
     ClaimStatus, StoreChoice, StoreClaim, StoreUser, choose_store, is_contested,
 };
+use crate::store::cluster_view::{ClusterView, ClusterWatch, StoreRole};
 use agent_core::STORE_CLAIM_TAG;
 use base::Time;
 use consul::kv::{SessionRecord, ZnodeLayout};

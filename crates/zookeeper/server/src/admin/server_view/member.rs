@@ -3,8 +3,8 @@
 use super::ServerView;
 use crate::status::role_status::RoleStatus;
 use base::{SessionId, Time};
-use member_status::{DumpedSessions, EnsembleConfLines, ExpiryBuckets, ServerMode};
 use keeper::{Keeper, SessionTracker};
+use member_status::{DumpedSessions, EnsembleConfLines, ExpiryBuckets, ServerMode};
 use metrics::{LeaderGauges, SizeStats};
 use node::PeerStatus;
 use wire::quorum::{PeerAddress, PeerType};

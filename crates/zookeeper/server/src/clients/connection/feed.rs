@@ -13,11 +13,11 @@ use crate::state::shared::TreeAndConnections;
 use crate::status::counters::ThreadCounters;
 use crate::status::usage::BatchOrigin;
 use base::{SessionId, Time, Zxid};
-use member_status::{TELNET_INTERRUPT, Word};
 use keeper::{
     Connection, ConnectionContext, Frame, FrameDecoder, SubmissionQueue, WatchTable,
     WatchTableAccess,
 };
+use member_status::{TELNET_INTERRUPT, Word};
 use metrics::Metrics;
 use std::cell::RefCell;
 use std::net::SocketAddr;

@@ -4,11 +4,11 @@
 //! The outcome of a request is derived from the existence, version and children of its znodes.
 //! Permissions and quotas are not evaluated, so a write that they refused counts as done.
 
-use keeper::auth;
 use super::table::{PathFilter, ZnodeTable, path_key};
 use super::totals::{Totals, Znode};
 use base::SessionId;
 use jute::{Decode, Reader};
+use keeper::auth;
 use keeper::{SubRequest, decode_multi};
 use std::collections::BTreeMap;
 use tree::parent_path;

@@ -8,9 +8,9 @@
 use super::OPERATION_WORK;
 use super::sketch::TopKSketch;
 use base::SessionId;
-use member_status::TopUsageRow;
 use jute::{Decode, Reader};
 use keeper::multi_operations;
+use member_status::TopUsageRow;
 use std::net::SocketAddr;
 use tree::{Tree, containing_subtrees, parent_path};
 use wire::{OpCode, RequestHeader};
