@@ -49,7 +49,10 @@ async fn main() -> Outcome {
         let theirs = format!("0-{}", cores / 2 - 1);
         postgres.pin_to_cores(&theirs)?;
         mariadb.pin_to_cores(&theirs)?;
-        databases::pin_to_cores(std::process::id(), &format!("{}-{}", cores / 2, cores - 1))?;
+        test_env::databases::pin_to_cores(
+            std::process::id(),
+            &format!("{}-{}", cores / 2, cores - 1),
+        )?;
     }
     let table = "CREATE TABLE accounts (id INT PRIMARY KEY, balance INT NOT NULL)";
     postgres.run_sql(table)?;

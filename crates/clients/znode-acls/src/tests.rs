@@ -2,7 +2,6 @@
 
 use crate::enforcer::rewrite_acls;
 use crate::{ProtectedSubtree, parse_entry};
-use keeper::auth;
 use quorate_client::{Acl, Client, Error, ZnodeMode};
 use quorate_test::Server;
 use std::pin::pin;

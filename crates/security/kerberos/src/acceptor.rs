@@ -6,7 +6,7 @@ use crate::host_refresh::{POLL_INTERVAL, REFRESH_INTERVAL, refresh_hosts};
 use crate::names::PrincipalMapper;
 use crate::server_keys::ServerKeys;
 use crate::target::canonical_name;
-use sasl::members::Hosts;
+use sasl::members::MemberHosts;
 use sasl::{Acceptor, AcceptorExchange, AcceptorStep, AuthError, AuthSuccess, Krb5Location};
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,7 +24,7 @@ pub enum AllowedPrincipals {
     /// Any principal is accepted, and is mapped to a user name.
     Users(PrincipalMapper),
     /// Only members of the ensemble that runs on these hosts are accepted.
-    Members(Hosts),
+    Members(MemberHosts),
 }
 
 /// The authentication exchange with one client.
@@ -66,7 +66,7 @@ impl KerberosAcceptor {
     ///
     /// # Errors
     /// If no thread can be started for the lookups.
-    pub fn accept_canonical_names(&self, hosts: &Hosts) -> Result<(), String> {
+    pub fn accept_canonical_names(&self, hosts: &MemberHosts) -> Result<(), String> {
         let shared = hosts.clone();
         refresh_hosts(&self.keys, hosts, Duration::ZERO, move |_, host| {
             let Some(name) = canonical_name(host) else { return POLL_INTERVAL };

@@ -459,7 +459,7 @@ macro_rules! keys {
        $help:literal;)*) => {
         &[$($crate::keys::KeyDefinition {
             name: $name,
-            spelling: $crate::keys::Spelling::$spelling,
+            spelling: $crate::keys::KeySpelling::$spelling,
             kind: $kind,
             fallback: $fallback,
             disposition: $disposition,

@@ -160,7 +160,7 @@ const CHANGED_PREFIX: &str = "changed ";
 
 #[cfg(test)]
 mod tests {
-    use crate::Config;
+    use crate::{Config, auth};
 
     #[test]
     fn every_rule_is_read_back() {

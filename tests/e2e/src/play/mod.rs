@@ -12,7 +12,7 @@ mod names;
 
 pub use client::{Client, ReceivedItem, SessionCredentials};
 pub use describe::op_name;
-pub use member_status::COMPARED_WORDS;
+pub use four_letter_words::COMPARED_WORDS;
 pub use names::{SymbolicNames, derived_password};
 
 use crate::coverage::Coverage;
@@ -123,7 +123,7 @@ impl ProgramRunner<'_> {
             Step::Stray { bytes } => self.send_stray_bytes(bytes)?,
             Step::Word { word } => {
                 let reply = raw::four_letter_word(self.server.address(), word)?;
-                let stable = member_status::comparable_reply(word, &reply, &self.names);
+                let stable = four_letter_words::comparable_reply(word, &reply, &self.names);
                 self.lines.push(format!("{word} {stable}"));
             }
             Step::Restart { kill } => self.restart(*kill)?,

@@ -10,7 +10,6 @@ use e2e::faults::{self, Fault, FaultCampaign};
 use e2e::load::create_open_znode;
 use e2e::play::Client;
 use e2e::servers::{Config, Server, ServerKind, quorate_command, reference_kind, repository_root};
-use keeper::auth;
 use std::path::Path;
 use std::process::Command;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

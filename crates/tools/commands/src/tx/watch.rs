@@ -48,10 +48,10 @@ mod tests {
     use super::run;
     use crate::tx::{Command, TxArguments};
     use clap::{Args, FromArgMatches};
-    use databases::{DatabaseKind, DatabaseServer};
     use quorate_client::Client;
     use std::io::{Result, Write};
     use std::time::Duration;
+    use test_env::databases::{DatabaseKind, DatabaseServer};
     use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
     /// A fake terminal that buffers output, and sends it to the test on `flush`.

@@ -3,7 +3,6 @@
 use super::Agent;
 use super::access::ACL;
 use crate::command;
-use keeper::auth;
 use quorate_test::Server;
 use rustix::process::Signal;
 use std::net::{TcpListener, UdpSocket};

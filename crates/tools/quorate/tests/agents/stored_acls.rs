@@ -3,7 +3,6 @@
 use super::access::{ACL, TOKENS, status};
 use super::{Agent, eventually};
 use crate::command;
-use keeper::auth;
 use quorate_test::Server;
 use rustix::process::Signal;
 use serde_json::Value;

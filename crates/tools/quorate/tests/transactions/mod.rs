@@ -1,7 +1,6 @@
 //! Tests what `quorate tx` refuses, and what it says about its files.
 
 use crate::{ServerProcess, command};
-use keeper::auth;
 use quorate_test::Server;
 use rustix::process::Signal;
 use std::process::Command;

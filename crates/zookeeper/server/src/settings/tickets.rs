@@ -4,7 +4,7 @@ use crate::settings::Settings;
 use crate::settings::start_error::StartError;
 use config::SaslConfig;
 use kerberos::{AllowedPrincipals, KerberosAcceptor, KerberosCredentials, ServerPrincipalPattern};
-use sasl::members::Hosts;
+use sasl::members::MemberHosts;
 use sasl::{Acceptor, Credentials, Krb5Location, Krb5Options};
 use std::sync::Arc;
 
@@ -38,7 +38,7 @@ pub(crate) fn enable_client_kerberos(settings: &mut Settings) -> Result<(), Star
 /// If this server has no key for `principal`.
 pub(crate) fn member_acceptor(
     logins: &SaslConfig,
-    hosts: &Hosts,
+    hosts: &MemberHosts,
     keytab: &Krb5Location,
     principal: Option<&str>,
 ) -> Result<Arc<dyn Acceptor>, StartError> {
@@ -69,7 +69,7 @@ fn ticket_acceptor(
 /// If the server has no key with which to obtain the credentials.
 pub(crate) fn own_credentials(
     logins: &SaslConfig,
-    hosts: &Hosts,
+    hosts: &MemberHosts,
     krb5: &Krb5Options,
     others: &str,
     realm: Option<&str>,

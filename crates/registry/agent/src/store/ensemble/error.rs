@@ -1,7 +1,6 @@
 //! Errors of requests to the ensemble, worded as Consul's clients expect them.
 
 use consul::ApiResponse;
-use keeper::auth;
 use quorate_client::Error;
 use wire::ErrorCode;
 
