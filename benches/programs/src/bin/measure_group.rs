@@ -1,5 +1,5 @@
-//! Benchmarks a group of processes: `measure ME ADDRESS,ADDRESS,... SIZE SECONDS [SETTING=VALUE
-//! ...]`.
+//! Benchmarks a group of processes: `measure_group ME ADDRESS,ADDRESS,... SIZE SECONDS
+//! [SETTING=VALUE ...]`.
 //!
 //! Each process is one member; the first address belongs to member 1. All members send messages of
 //! SIZE bytes as fast as they can, and each counts the messages it receives. With size 0 they

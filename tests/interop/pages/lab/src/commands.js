@@ -1,6 +1,6 @@
 // Tests of commands, branches, the sandbox's settings and comparisons.
 
-/** @import { SystemSummary } from "../../../../crates/tools/lab/pages/types.js" */
+/** @import { SystemSummary } from "../../../../../crates/simulation/lab/pages/types.js" */
 /** @import { Test } from "./reader.js" */
 import assert from "node:assert/strict";
 import { formatLink } from "./reader.js";

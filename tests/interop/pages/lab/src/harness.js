@@ -1,7 +1,7 @@
 // Starts the laboratory and Chromium for the tests, the benchmark and the screenshots.
 
 /** @import { Browser } from "playwright-core" */
-/** @import { Catalog, Playback, Request } from "../../../../crates/tools/lab/pages/types.js" */
+/** @import { Catalog, Playback, Request } from "../../../../../crates/simulation/lab/pages/types.js" */
 import { spawn } from "node:child_process";
 import { launchChromium } from "../../src/chromium.js";
 import { addressOf } from "../../src/script.js";

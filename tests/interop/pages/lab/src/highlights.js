@@ -1,6 +1,6 @@
 // Checks in the page that a chapter's highlights are on the screen.
 
-/** @import { Highlight } from "../../../../crates/tools/lab/pages/types.js" */
+/** @import { Highlight } from "../../../../../crates/simulation/lab/pages/types.js" */
 
 /**
  * Describes each highlight that is missing, cut off or covered. It runs in the browser.

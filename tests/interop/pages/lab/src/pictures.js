@@ -1,6 +1,6 @@
 // Saves the manual's picture of each lesson: the panels at the end of one chapter.
 
-/** @import { Chapter } from "../../../../crates/tools/lab/pages/types.js" */
+/** @import { Chapter } from "../../../../../crates/simulation/lab/pages/types.js" */
 import { writeFile } from "node:fs/promises";
 import { fileURLToPath } from "node:url";
 import { requireUsage } from "../../src/script.js";

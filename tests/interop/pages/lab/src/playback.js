@@ -1,6 +1,6 @@
 // Tests of the first screen, the lessons, and the playback controls by mouse and by keyboard.
 
-/** @import { LessonSummary } from "../../../../crates/tools/lab/pages/types.js" */
+/** @import { LessonSummary } from "../../../../../crates/simulation/lab/pages/types.js" */
 /** @import { Test } from "./reader.js" */
 import assert from "node:assert/strict";
 import { formatLink } from "./reader.js";

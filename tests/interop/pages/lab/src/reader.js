@@ -1,7 +1,7 @@
 // A browser tab, operated as a reader operates it, and the runner of the tests.
 
 /** @import { BrowserContextOptions, Page } from "playwright-core" */
-/** @import { Chapter } from "../../../../crates/tools/lab/pages/types.js" */
+/** @import { Chapter } from "../../../../../crates/simulation/lab/pages/types.js" */
 /** @import { Lab } from "./harness.js" */
 import assert from "node:assert/strict";
 import { formatLink, parseLink } from "../../../../../crates/simulation/lab/pages/run/link.js";

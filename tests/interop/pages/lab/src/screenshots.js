@@ -26,7 +26,7 @@ await withLab(binary, async (lab) => {
   /**
    * @param {string} name
    * @param {string} fragment
-   * @param {import("../../../../crates/tools/lab/pages/types.js").Chapter} [chapter]
+   * @param {import("../../../../../crates/simulation/lab/pages/types.js").Chapter} [chapter]
    */
   const save = async (name, fragment, chapter) => {
     if (names.length > 0 && !names.some((part) => name.includes(part))) return;

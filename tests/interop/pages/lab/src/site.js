@@ -1,7 +1,7 @@
 // Serves the static site on loopback below a path prefix, and compares it with the binary.
 
 /** @import { AddressInfo } from "node:net" */
-/** @import { Request } from "../../../../crates/tools/lab/pages/types.js" */
+/** @import { Request } from "../../../../../crates/simulation/lab/pages/types.js" */
 /** @import { Test } from "./reader.js" */
 import assert from "node:assert/strict";
 import { once } from "node:events";
