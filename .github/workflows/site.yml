@@ -13,16 +13,16 @@ jobs:
   site:
     # A pull request could add a workflow with the same name.
     if: github.event.workflow_run.conclusion == 'success' && github.event.workflow_run.event == 'push'
-    runs-on: ubuntu-24.04
+    runs-on: ubuntu-26.04
     environment: github-pages
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: site
           run-id: ${{ github.event.workflow_run.id }}
           github-token: ${{ github.token }}
       - run: tar -xzf quorate-*-site.tar.gz
-      - uses: actions/upload-pages-artifact@v3
+      - uses: actions/upload-pages-artifact@v5
         with:
           path: site
-      - uses: actions/deploy-pages@v4
+      - uses: actions/deploy-pages@v5
