@@ -3,7 +3,7 @@
 #
 #   cargo xtask package
 #   docker build -f packaging/Dockerfile -t quorate target/package
-FROM debian:bookworm-slim
+FROM debian:trixie-slim
 
 # Kerberos, and the tools of the official image that health checks and start commands use.
 RUN apt-get update \

@@ -72,12 +72,12 @@ class Image:
         self.work = work
         buildah = ["buildah", f"--root={work}/images", f"--runroot={work}/run", "--storage-driver=vfs"]
         base = run(*buildah, "from", "scratch")
-        run(*buildah, "add", base, run("packaging/bare-debian"), "/")
+        run(*buildah, "add", base, run("packaging/bare-debian", "trixie"), "/")
         # The slim image makes dpkg skip documentation.
         (work / "slim").write_text("path-exclude /usr/share/doc/*\npath-include /usr/share/doc/*/copyright\n")
         run(*buildah, "add", base, work / "slim", "/etc/dpkg/dpkg.cfg.d/docker")
         run(*buildah, "config", "--env", "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", base)
-        run(*buildah, "commit", "--rm", base, "docker.io/library/debian:bookworm-slim")
+        run(*buildah, "commit", "--rm", base, "docker.io/library/debian:trixie-slim")
         flags = ["--isolation=chroot", "--network=host", "--pull-never", "--file=packaging/Dockerfile"]
         run(*buildah, "build", *flags, "--tag=quorate", "target/package")
         self.root = run(*buildah, "mount", run(*buildah, "from", "--pull-never", "quorate"))
