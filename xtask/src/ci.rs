@@ -7,7 +7,7 @@ mod steps;
 
 use anyhow::{Context, Result, bail, ensure};
 use results::ResultLog;
-use runner::{Runner, run_step};
+use runner::{Machine, Runner, run_step};
 use std::time::Instant;
 use steps::{BinaryProfile, Step, Tier};
 
@@ -46,7 +46,8 @@ pub(crate) fn run(flags: &[&str]) -> Result<()> {
     let (lints, rest) = chosen.split_at(lints.count());
     let (gate, full) = rest.split_at(rest.partition_point(|step| step.tier == Tier::Gate));
     // With `--release`, the steps are not those of the tiers.
-    let runner = Runner::new(options.keep_going, (!options.release).then_some(log));
+    let runner =
+        Runner::new(Machine::current(), options.keep_going, (!options.release).then_some(log));
     runner.run_in_foreground(lints);
     background.iter().for_each(|step| runner.build_for(step));
     std::thread::scope(|scope| {
@@ -54,8 +55,7 @@ pub(crate) fn run(flags: &[&str]) -> Result<()> {
         runner.run_in_foreground(gate);
     });
     runner.run_in_foreground(full);
-    runner.check_all_passed(chosen.iter().chain(&background))?;
-    println!("ci: everything passed in {} s", start.elapsed().as_secs());
+    println!("ci: {}", runner.summarize(chosen.iter().chain(&background), start.elapsed())?);
     Ok(())
 }
 

@@ -10,7 +10,8 @@ use anyhow::{Context, Result, bail, ensure};
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-const TARGET: &str = "wasm32-unknown-unknown";
+/// The Rust target of the laboratory's module.
+pub(crate) const TARGET: &str = "wasm32-unknown-unknown";
 
 /// The top of the site, which leads to the manual.
 const FRONT_PAGE: &str = r#"<!doctype html>
@@ -39,9 +40,7 @@ pub(crate) fn run(flags: &[&str]) -> Result<()> {
 fn build_laboratory(site: &Path) -> Result<()> {
     let mut cargo = project_files::command("cargo");
     cargo.args(["rustc", "--quiet", "--locked", "--package=lab", "--crate-type=cdylib"]);
-    // The compiler from `.ci/install` is older than `rust-version`.
-    cargo.args(["--profile=site", "--ignore-rust-version", "--target", TARGET]);
-    cargo.env("RUSTC", wasm_compiler()?);
+    cargo.args(["--profile=site", "--target", TARGET]);
     ensure!(cargo.status().context("starting cargo")?.success(), "the module does not compile");
 
     let pages = Path::new("crates/simulation/lab/pages");
@@ -68,19 +67,6 @@ fn build_laboratory(site: &Path) -> Result<()> {
     )?;
     println!("{} (the module has {} KiB)", site.display(), size / 1024);
     Ok(())
-}
-
-/// A compiler with the standard library for WebAssembly: the usual one, or that of `.ci/install`.
-fn wasm_compiler() -> Result<PathBuf> {
-    let has_target = |rustc: &PathBuf| {
-        let output = project_files::command(rustc)
-            .args(["--print=target-libdir", "--target", TARGET])
-            .output();
-        output.is_ok_and(|it| Path::new(String::from_utf8_lossy(&it.stdout).trim()).is_dir())
-    };
-    let found =
-        ["rustc".into(), cache_dir().join("rust-cross/bin/rustc")].into_iter().find(has_target);
-    found.with_context(|| format!("run `rustup target add {TARGET}`, or `.ci/install --full`"))
 }
 
 /// The directory into which `.ci/install` installs.

@@ -14,3 +14,5 @@ runs:
       run: |
         git config --global --add safe.directory "$GITHUB_WORKSPACE"
         rustup component add clippy rustfmt
+        rustup target add aarch64-apple-darwin aarch64-unknown-linux-gnu wasm32-unknown-unknown \
+          x86_64-pc-windows-gnu x86_64-unknown-linux-musl

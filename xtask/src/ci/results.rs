@@ -1,14 +1,33 @@
 //! Records the result of each step with its commit, so that a tier can be run in parts.
 //!
 //! The file `ci-results.tsv` in the target directory has a line for each run of a step: the step,
-//! the commit, `passed` or `failed`, and the seconds. Only a step's last line counts.
+//! the commit, the [`Outcome`], and the seconds. Only a step's last line counts.
 
 use crate::project_files::{self, git};
 use anyhow::Result;
+use std::fmt;
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::PathBuf;
 use std::time::Duration;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Outcome {
+    Passed,
+    Failed,
+    /// This machine lacks the step's Rust target.
+    NotRun,
+}
+
+impl fmt::Display for Outcome {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Outcome::Passed => "passed",
+            Outcome::Failed => "failed",
+            Outcome::NotRun => "not run: left to the hosted CI",
+        })
+    }
+}
 
 pub(super) struct ResultLog {
     path: PathBuf,
@@ -23,12 +42,11 @@ impl ResultLog {
         Ok(ResultLog { path, commit: describe_checkout()? })
     }
 
-    pub(super) fn record(&self, step: &str, has_passed: bool, time: Duration) -> Result<()> {
+    pub(super) fn record(&self, step: &str, outcome: Outcome, time: Duration) -> Result<()> {
         // The step may have seen files that were edited after this run began.
         let is_unchanged = describe_checkout()? == self.commit;
         let commit = if is_unchanged { &self.commit } else { MODIFIED };
-        let result = if has_passed { "passed" } else { "failed" };
-        let line = format!("{step}\t{commit}\t{result}\t{}\n", time.as_secs());
+        let line = format!("{step}\t{commit}\t{outcome}\t{}\n", time.as_secs());
         Ok(File::options()
             .create(true)
             .append(true)
@@ -36,7 +54,7 @@ impl ResultLog {
             .write_all(line.as_bytes())?)
     }
 
-    /// The commit, the result and the seconds of the step's last run, separated by tabs.
+    /// The commit, the outcome and the seconds of the step's last run, separated by tabs.
     pub(super) fn last_run(&self, step: &str) -> Option<String> {
         let text = fs::read_to_string(&self.path).ok()?;
         text.lines()
@@ -46,7 +64,7 @@ impl ResultLog {
 
     /// Whether the step's last run passed on exactly the files that are checked out.
     pub(super) fn has_passed(&self, step: &str) -> bool {
-        let passed = format!("{}\tpassed\t", self.commit);
+        let passed = format!("{}\t{}\t", self.commit, Outcome::Passed);
         self.commit != MODIFIED && self.last_run(step).is_some_and(|run| run.starts_with(&passed))
     }
 }
@@ -66,7 +84,7 @@ const MODIFIED: &str = "modified";
 
 #[cfg(test)]
 mod tests {
-    use super::{MODIFIED, ResultLog};
+    use super::{MODIFIED, Outcome, ResultLog};
 
     #[test]
     fn only_the_last_run_on_the_same_commit_counts() {
@@ -83,5 +101,14 @@ mod tests {
         };
         assert_eq!(passed("1"), ["b"]);
         assert!(passed(MODIFIED).is_empty());
+    }
+
+    #[test]
+    fn a_step_that_was_not_run_has_not_passed() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, format!("a\t1\t{}\t0\n", Outcome::NotRun)).unwrap();
+        let log = ResultLog { path: file.path().into(), commit: "1".into() };
+        assert_eq!(log.last_run("a").unwrap(), "1\tnot run: left to the hosted CI\t0");
+        assert!(!log.has_passed("a"));
     }
 }

@@ -6,7 +6,7 @@
 //! always select the whole workspace. For a single package, cargo would select different features
 //! and rebuild the dependencies.
 
-use crate::{mutants, project_files};
+use crate::{mutants, project_files, site};
 use anyhow::Result;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -23,6 +23,8 @@ pub(super) struct Step {
     pub(super) group: Option<StepGroup>,
     /// Whether the step is CPU-bound, and runs in parallel with the other steps of the gate.
     pub(super) in_background: bool,
+    /// The target whose standard library the step needs, if it compiles for another platform.
+    pub(super) rust_target: Option<&'static str>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -66,6 +68,10 @@ impl Step {
 
     fn in_group(self, group: StepGroup) -> Step {
         Step { group: Some(group), ..self }
+    }
+
+    pub(super) fn for_target(self, target: &'static str) -> Step {
+        Step { rust_target: Some(target), ..self }
     }
 }
 
@@ -157,6 +163,7 @@ fn full_tier_steps(commit: u64) -> Result<Vec<Step>> {
             .with_binary(BinaryProfile::Test),
         step("lab-all", "tests/interop/pages/lab/browser \"$QUORATE_BIN\" --all")
             .with_binary(BinaryProfile::Test),
+        step("manual-site", "cargo xtask site --manual"),
         step(
             "lab-site",
             format!(
@@ -164,7 +171,8 @@ fn full_tier_steps(commit: u64) -> Result<Vec<Step>> {
                 project_files::target_dir().join("site").display()
             ),
         )
-        .with_binary(BinaryProfile::Test),
+        .with_binary(BinaryProfile::Test)
+        .for_target(site::TARGET),
         step("manual", "tests/interop/tutorials/run \"$QUORATE_BIN\" --tasks")
             .with_binary(BinaryProfile::Test),
         step("console", "tests/interop/pages/console/browser \"$QUORATE_BIN\"")
@@ -201,13 +209,22 @@ fn full_tier_steps(commit: u64) -> Result<Vec<Step>> {
         step("soak", "\"$(dirname \"$QUORATE_BIN\")/soak\" --minutes 12")
             .with_binary(BinaryProfile::Test),
     ]);
-    let target = |name| step(format!("target-{name}"), format!("xtask/scripts/target {name}"));
-    steps.extend(["macos", "windows", "arm", "musl"].map(target));
+    steps.extend(cross_steps());
     for name in mutants::mutant_files()?.into_keys() {
         let line = format!("cargo xtask mutants --of {name} --changed-since {LAST_RELEASE}");
         steps.push(step(format!("mutants-{name}"), line));
     }
     Ok(steps)
+}
+
+fn cross_steps() -> [Step; 4] {
+    [
+        ("target-macos", "aarch64-apple-darwin"),
+        ("target-windows", "x86_64-pc-windows-gnu"),
+        ("target-arm", "aarch64-unknown-linux-gnu"),
+        ("target-musl", "x86_64-unknown-linux-musl"),
+    ]
+    .map(|(name, target)| step(name, format!("xtask/scripts/target {target}")).for_target(target))
 }
 
 fn deployment_steps() -> [Step; 8] {
@@ -420,8 +437,15 @@ fn server_command_argument(flags: &str) -> String {
 }
 
 pub(super) fn step(name: impl Into<String>, line: impl Into<String>) -> Step {
-    let (name, command_line) = (name.into(), line.into());
-    Step { name, command_line, tier: Tier::Gate, binary: None, group: None, in_background: false }
+    Step {
+        name: name.into(),
+        command_line: line.into(),
+        tier: Tier::Gate,
+        binary: None,
+        group: None,
+        in_background: false,
+        rust_target: None,
+    }
 }
 
 /// The test command of the README.
