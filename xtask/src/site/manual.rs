@@ -40,7 +40,7 @@ fn find_mdbook() -> Result<PathBuf> {
     };
     let candidates = [super::cache_dir().join("mdbook/bin/mdbook"), "mdbook".into()];
     candidates.into_iter().find(is_usable).context(
-        "mdBook 0.5 is missing: run `cargo install --locked mdbook@0.5.2`, or `.ci/install --full`",
+        "mdBook 0.5 is missing: run `cargo install --locked mdbook@0.5.4`, or `.ci/install --full`",
     )
 }
 
