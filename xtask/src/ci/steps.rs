@@ -249,7 +249,10 @@ fn deployment_steps() -> [Step; 8] {
 }
 
 fn release_steps() -> impl Iterator<Item = Step> {
-    let size = format!("wc -c \"$QUORATE_BIN\" && [ $(wc -c <\"$QUORATE_BIN\") -le {BYTES_MAX} ]");
+    let size = format!(
+        "copy=$QUORATE_BIN.stripped && strip -o \"$copy\" \"$QUORATE_BIN\" && wc -c \"$copy\" && \
+         [ $(wc -c <\"$copy\") -le {STRIPPED_BYTES_MAX} ]"
+    );
     let tests =
         "cargo nextest run --workspace --no-fail-fast -E 'package(e2e) | package(quorate-client)'";
     let loads = "get-50x1,set-50x1,get-16x32,wrong,get-rate";
@@ -461,8 +464,9 @@ const LONG_TESTS: &str = "cargo xtask ignored long";
 /// The number of samples into which a range of seeds, or the list of long tests, is divided.
 const SAMPLE_COUNT: u64 = 8;
 
-/// The size limit of the release binary.
-const BYTES_MAX: u64 = 60_000_000;
+/// The size limit of the release binary without its function names, whose length depends on the
+/// compiler.
+const STRIPPED_BYTES_MAX: u64 = 50_000_000;
 
 #[cfg(test)]
 mod tests {
