@@ -105,20 +105,19 @@ fn changed_files(commit: &str) -> Result<Vec<PathBuf>> {
 fn is_affected(mutant: &Mutant, changed: &[PathBuf]) -> bool {
     let mutated = crate_directory(Path::new(&mutant.file));
     let listing = crate_directory(&mutant.list);
-    changed.iter().any(|file| file.starts_with(&mutated) || file.starts_with(&listing))
+    changed.iter().any(|file| file.starts_with(mutated) || file.starts_with(listing))
 }
 
-/// `crates/GROUP/CRATE`, for a file in it.
-fn crate_directory(file: &Path) -> PathBuf {
-    file.components().take(3).collect()
+/// The directory of the crate that contains the file. Both are relative to the workspace's root.
+fn crate_directory(file: &Path) -> &Path {
+    let root = project_files::workspace_root();
+    let has_manifest = |directory: &&Path| root.join(directory).join("Cargo.toml").exists();
+    file.ancestors().find(has_manifest).expect("the root has a manifest")
 }
 
 /// Each `mutants.txt`, by the name of its crate.
 pub(crate) fn mutant_files() -> Result<BTreeMap<String, PathBuf>> {
-    let lists = project_files::files_with_suffix(
-        &project_files::workspace_root().join("crates"),
-        "mutants.txt",
-    )?;
+    let lists = project_files::files_with_suffix(&project_files::workspace_root(), "mutants.txt")?;
     let name = |list: &Path| Some(list.parent()?.file_name()?.to_str()?.to_owned());
     lists.into_iter().map(|list| Ok((name(&list).context("a crate's name")?, list))).collect()
 }
@@ -309,7 +308,7 @@ const FIELDS: [&str; 5] = ["name:", "file:", "old:", "new:", "caught by:"];
 
 #[cfg(test)]
 mod tests {
-    use super::{Mutant, apply_mutant, is_affected, mirror_files, parse_mutants};
+    use super::{Mutant, apply_mutant, crate_directory, is_affected, mirror_files, parse_mutants};
     use std::fs::{self, File};
     use std::path::Path;
     use std::time::UNIX_EPOCH;
@@ -343,6 +342,14 @@ mod tests {
         assert!(selects("crates/simulation/sim/src/lib.rs"));
         assert!(!selects("crates/simulation/sim-kit/src/lib.rs"));
         assert!(!selects("README.md"));
+    }
+
+    #[test]
+    fn a_crate_is_found_at_any_depth() {
+        for directory in ["xtask", "tests/e2e", "crates/protocols/zab"] {
+            let file = Path::new(directory).join("src/deep/file.rs");
+            assert_eq!(crate_directory(&file), Path::new(directory));
+        }
     }
 
     #[test]
