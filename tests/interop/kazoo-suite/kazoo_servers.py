@@ -1,4 +1,4 @@
-"""A pytest plugin that makes kazoo's own tests start any ZooKeeper-compatible server, for tests/interop/kazoo-suite/run.
+"""A pytest plugin that makes kazoo's own tests start any ZooKeeper-compatible server, for the script `run`.
 
 kazoo's harness writes each zoo.cfg and then runs `java ... ZOO_CFG`. This plugin runs $SERVER_CMD instead, with {cfg}
 replaced by that path. The server gets the -D flags in $SERVER_JVMFLAGS, as it would from zkServer.sh. Its output goes
