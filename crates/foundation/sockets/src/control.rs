@@ -85,12 +85,7 @@ impl Drop for ControlListener {
 /// # Errors
 /// If no server responds, this user may not connect, or the socket is not the server's.
 pub fn connect_to_control_socket(dir: &Path) -> io::Result<UnixStream> {
-    let request_file = match File::open(dir.join(REQUEST_FILE)) {
-        Ok(file) => file,
-        // Quorate 1.1 has no such file, and always listens.
-        Err(error) if error.kind() == ErrorKind::NotFound => return connect(dir),
-        Err(error) => return Err(error),
-    };
+    let request_file = File::open(dir.join(REQUEST_FILE))?;
     let server_user = request_file.metadata()?.uid();
     let started = Instant::now();
     while started.elapsed() < RESPONSE_TIME_MAX {
@@ -114,15 +109,11 @@ fn connect_to_user(dir: &Path, server_user: u32) -> io::Result<UnixStream> {
     if owner != server_user && owner != 0 {
         return Err(io::Error::other(format!("it belongs to user {owner}, not to the server")));
     }
-    connect(dir)
+    with_socket_path(dir, |path| UnixStream::connect(path))
 }
 
 fn is_not_listening(error: &io::Error) -> bool {
     matches!(error.kind(), ErrorKind::NotFound | ErrorKind::ConnectionRefused)
-}
-
-fn connect(dir: &Path) -> io::Result<UnixStream> {
-    with_socket_path(dir, |path| UnixStream::connect(path))
 }
 
 fn listen(dir: &Path) -> io::Result<UnixListener> {
@@ -212,14 +203,6 @@ mod tests {
             }
             assert_eq!(command.join().unwrap(), "hello");
         });
-    }
-
-    #[test]
-    fn a_command_reaches_a_server_that_always_listens() {
-        let dir = tempfile::tempdir().unwrap();
-        let listener = UnixListener::bind(dir.path().join(CONTROL_SOCKET)).unwrap();
-        thread::spawn(move || greet(listener.accept().unwrap().0));
-        assert_eq!(read_greeting(dir.path()), "hello");
     }
 
     #[test]

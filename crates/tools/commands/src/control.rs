@@ -25,7 +25,7 @@ impl ControlConnection {
             if error.kind() == ErrorKind::PermissionDenied {
                 return anyhow!("{}: {error}: {WRONG_USER}", path.display());
             }
-            let cause = "the server is not running, or is ZooKeeper or Quorate 1.0";
+            let cause = "the server is not running, or is ZooKeeper";
             anyhow!("{}: {error}: {cause}; {otherwise}", path.display())
         })?;
         Ok(ControlConnection(BufReader::new(stream)))

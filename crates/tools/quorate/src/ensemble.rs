@@ -120,10 +120,11 @@ fn reload(server: &Path) -> ExitCode {
         ControlConnection::open(&dir, "it reads its lines when it starts")?
             .request(text, RELOAD_TIME_MAX)
     };
-    // Release 1.1 does not know this request. Any other failure occurs again in the next one.
-    if let Ok(words) = request("reload-whitelist") {
-        println!("The server has reread 4lw.commands.whitelist, and answers {words}.");
-    }
+    let words = match request("reload-whitelist") {
+        Ok(words) => words,
+        Err(error) => return to_exit_code(Err(error)),
+    };
+    println!("The server has reread 4lw.commands.whitelist, and answers {words}.");
     let reloaded = request("reload");
     let given = crate::config_sources::load_config(server).ok().and_then(|it| it.ensemble);
     if let (Ok(lines), Some(given)) = (&reloaded, given)

@@ -23,7 +23,7 @@ use storage::{Compression, SnapshotReader};
 pub(crate) struct LocalServer {
     connection: ControlConnection,
     pod_failure: PodFailure,
-    /// The ensemble's identity, once a snapshot is fetched. One with older members may have none.
+    /// The ensemble's identity, once a snapshot is fetched. One with ZooKeeper may have none.
     pub(crate) identity: Option<u64>,
 }
 

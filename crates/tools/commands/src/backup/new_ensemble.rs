@@ -31,7 +31,7 @@ impl InitialState {
         let TreeSnapshot { tree, zxid, .. } = &self.snapshot;
         let mut text =
             format!("{zxid} {} {} {}", tree.digest(), tree.node_count(), self.keeps_transactions);
-        // Release 1.2 would drop the keys, so it must not accept this release's token.
+        // A member that still runs 1.2 would drop the keys, so it must not accept this token.
         if !self.keeps_transactions && !tree.transaction_roots().is_empty() {
             text += " with idempotency keys";
         }

@@ -140,9 +140,6 @@ impl<S: Read + Write> Tunnel<S> {
         }
         let stderr = String::from_utf8_lossy(&self.stderr);
         let Some(cause) = stderr.lines().next() else { bail!(api::status_message(json)) };
-        if status["details"]["causes"][0]["message"] == USAGE_EXIT_CODE {
-            bail!("{cause}: the pod's image is too old for --pod; upgrade it");
-        }
         bail!("{}", cause.trim_start_matches("quorate: "))
     }
 }
@@ -153,8 +150,6 @@ const STDERR: u8 = 2;
 const STATUS: u8 = 3;
 
 const CONNECTION_LOST: &str = "the connection through the Kubernetes API server has ended";
-/// The exit code of a `quorate` that lacks the command.
-const USAGE_EXIT_CODE: &str = "2";
 /// Only the first line is reported.
 const STDERR_BYTES_MAX: usize = 4 << 10;
 /// A request is one word.

@@ -61,12 +61,6 @@ fn the_tunnel_carries_a_request_and_a_response_larger_than_its_buffers() {
 #[test]
 fn an_early_end_has_its_cause() {
     check_end(
-        &[(STDERR, "error: unrecognized subcommand 'relay'\n\nUsage"), (STATUS, &exit_status(2))],
-        &expect![
-            "|pod zk-0: error: unrecognized subcommand 'relay': the pod's image is too old for --pod; upgrade it"
-        ],
-    );
-    check_end(
         &[(STDERR, "quorate: "), (STDERR, "no server\n"), (STATUS, &exit_status(1))],
         &expect!["|pod zk-0: no server"],
     );

@@ -134,10 +134,10 @@ fn parse(lines: Option<&str>) -> Option<Membership> {
 
 const STANDALONE: &str = "A server is standalone. To grow it, first restart it with a myid file, its \
                           own server line and standaloneEnabled=false.";
-const UNSUPPORTED: &str = "A server lacks qsts in 4lw.commands.whitelist, or runs ZooKeeper or \
-    Quorate 1.0. `quorate ensemble status` shows which.\n\
+const UNSUPPORTED: &str = "A server lacks qsts in 4lw.commands.whitelist, or runs ZooKeeper. \
+    `quorate ensemble status` shows which.\n\
     Add qsts to the whitelist in each member's zoo.cfg, and run `quorate ensemble reload ZOO_CFG` \
-    there. That needs no restart after release 1.1.\n\
+    there. That needs no restart.\n\
     Or pass --admin, or see \"By hand\" in docs/operating/hosts.md.";
 const FOREIGN: &str = "differs from the leader in engine or reconfigEnabled, or has data of another \
                        ensemble. Correct its zoo.cfg, or move its data directories aside.";
