@@ -1,7 +1,7 @@
 //! Shows and finishes transactions through a transaction server's HTTP API.
 
 use crate::access::Caller;
-use crate::api::access::{EmptyPayload, Failure, FailureKind};
+use crate::api::access::EmptyPayload;
 use crate::api::transactions::{
     AbortSagaRequest, BlockedStatement, Branch, InDoubtTransactions, Resolution, ResolveTxRequest,
     ResolveTxResponse, SagaStep, StuckStepRequest, StuckTxStep, Transaction, TxActivity,
@@ -65,8 +65,7 @@ pub(crate) async fn abort_saga(
 }
 
 pub(crate) async fn activity(caller: &Caller<'_>, _: EmptyPayload) -> Result<TxActivity> {
-    let fields: Value =
-        tx_server_client(caller)?.get("/v1/activity").await.map_err(explain_missing_route)?;
+    let fields: Value = tx_server_client(caller)?.get("/v1/activity").await?;
     Ok(TxActivity {
         committed_last_minute: number_or_default(&fields["committed_last_minute"]),
         aborted_last_minute: number_or_default(&fields["aborted_last_minute"]),
@@ -82,17 +81,8 @@ pub(crate) async fn search(
     wanted: TxSearchRequest,
 ) -> Result<TxSearchResponse> {
     let target = format!("/v1/search?text={}", percent_encode(&wanted.text));
-    let found: Vec<Value> =
-        tx_server_client(caller)?.get(&target).await.map_err(explain_missing_route)?;
+    let found: Vec<Value> = tx_server_client(caller)?.get(&target).await?;
     Ok(TxSearchResponse { found: found.iter().map(parse_summary).collect() })
-}
-
-fn explain_missing_route(failure: Failure) -> Failure {
-    if failure.kind == FailureKind::NotFound {
-        failure.kind.with_message(OLD_SERVER)
-    } else {
-        failure
-    }
 }
 
 fn parse_summary(fields: &Value) -> TxSummary {
@@ -169,9 +159,6 @@ fn group_by_transaction(doubts: &Value) -> InDoubtTransactions {
         .chain(array_items(&doubts["warnings"]))
         .map(string_or_empty)
         .collect();
-    if doubts["transactions"].is_null() {
-        problems.push(OLD_SERVER.to_owned());
-    }
     if array_items(&doubts["suspended"]).next().is_some() {
         problems.push(SUSPENDED.to_owned());
     }
@@ -201,8 +188,6 @@ fn upsert_transaction<'a>(
     entry
 }
 
-const OLD_SERVER: &str = "The transaction server is of an earlier release, which reports no states. \
-    Upgrade it, or use `quorate tx list` and `quorate tx resolve`.";
 const SUSPENDED: &str = "A restore has suspended unfinished sagas. See `quorate tx list`, and \
     resume, compensate or discard them.";
 /// The database name of the branch that stands for a transaction's steps.

@@ -23,9 +23,6 @@ async fn fetch_top(server: &ServerEndpoint) -> Result<TopUsageReport, String> {
         }
         FourLetterResponse::UnknownWord => {
             match server.send_four_letter_word(Word::Srvr, &[]).await {
-                Ok(FourLetterResponse::Text(text)) if text.contains("-quorate-") => {
-                    "runs an older release of Quorate, which does not report its clients"
-                }
                 Ok(FourLetterResponse::Text(_)) => {
                     "runs ZooKeeper, which does not report its clients"
                 }

@@ -85,7 +85,7 @@ impl HealthAssessment {
         }
         problems.extend(state.members.iter().filter_map(differing_settings_warning));
         problems.extend(state.members.iter().flat_map(alarm_messages));
-        problems.extend(refusals::refusal_messages(state, &self.roster));
+        problems.extend(refusals::refusal_messages(state));
         problems.extend(state.members.iter().filter_map(multicast_warning));
         problems.extend(transfers.into_values());
         let (health, summary) = summarize_health(&members, &self.roster, &problems);

@@ -17,7 +17,7 @@ pub struct MemberStatus {
     /// The server's `myid`.
     pub id: Option<i64>,
     /// A random value that a member draws when it starts. It tells two servers with one id from two
-    /// addresses of one server. `None` in releases up to 1.1.
+    /// addresses of one server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub instance: Option<String>,
     /// The version that `srvr` shows.
@@ -72,7 +72,7 @@ pub struct MemberStatus {
     pub elections: Vec<ElectionRecord>,
     /// The alarms that are raised.
     pub alarms: Vec<Alarm>,
-    /// The last test of the link to each other member; `None` in releases that do not test links.
+    /// The last test of the link to each other member; `None` for ZooKeeper, or without `qsts`.
     /// A request starts new tests, and a later request gets their results.
     pub links: Option<Vec<PeerProbeResult>>,
     /// The members that are catching up from this one.
@@ -84,7 +84,7 @@ pub struct MemberStatus {
     /// If the server is not serving, its latest recent refusal with each peer.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub refusals: Vec<PeerRefusal>,
-    /// The server lines of the member's own file; `None` in releases that cannot reload them.
+    /// The server lines of the member's own file.
     pub server_lines: Option<String>,
     /// The lines before the last reload. A member that only they list may still be the leader.
     pub former_server_lines: Option<String>,
@@ -116,11 +116,7 @@ impl MemberStatus {
     /// Whether nothing shows that `other` is the response of another server.
     #[must_use]
     pub fn is_same_server(&self, other: &MemberStatus) -> bool {
-        if self.id != other.id || self.instance != other.instance {
-            return false;
-        }
-        // Without instances, the old and the new host of a member still differ in their lines.
-        self.instance.is_some() || self.server_lines == other.server_lines
+        self.id == other.id && self.instance == other.instance
     }
 
     /// Whether `phase` says that the member has no leader.
@@ -222,8 +218,8 @@ pub struct PeerProbeResult {
     pub to: i64,
     /// The time since the test began.
     pub age_ms: u64,
-    /// Whether the port accepted the connection, and then responded or closed it. ZooKeeper and
-    /// releases that do not test links close it.
+    /// Whether the port accepted the connection, and then responded or closed it. ZooKeeper
+    /// closes it.
     pub is_open: bool,
     /// Why the test failed; `None` if the member responded.
     pub error: Option<String>,

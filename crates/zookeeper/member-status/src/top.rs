@@ -144,7 +144,6 @@ impl TopUsageReport {
         let here = || Some(member.to_owned());
         for row in report.tables().into_iter().flatten() {
             row.member = row.address.as_ref().and_then(|_| here());
-            row.work = row.work.max(row.requests); // release 1.0 reports only requests
         }
         self.interval_ms = self.interval_ms.max(report.interval_ms);
         self.is_scanning |= report.is_scanning;
@@ -334,14 +333,6 @@ mod tests {
         top.omit_ancestors(TopSortColumn::Stored);
         top.sort_by_column(TopSortColumn::Stored);
         assert_eq!(top.writers, [writers[2], writers[0]].map(writer));
-    }
-
-    #[test]
-    fn a_member_of_release_1_0_is_ranked_by_its_requests() {
-        let old = TopUsageRow { work: 0, ..row("a", 7, 0) };
-        let mut sum = TopUsageReport::default();
-        sum.add_member_report("old", TopUsageReport { sessions: vec![old], ..sum.clone() });
-        assert_eq!(sum.sessions, [row("a", 7, 0)]);
     }
 
     #[test]

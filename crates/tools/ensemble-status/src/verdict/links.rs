@@ -146,8 +146,6 @@ fn one_way_state(
 fn why_untested(report: &MemberPollReport) -> &'static str {
     if report.refused_words.contains(&Word::Qsts) {
         "does not allow qsts"
-    } else if report.is_quorate() {
-        "runs an earlier release"
     } else {
         "runs ZooKeeper"
     }

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use trace::RefusalReason;
 
 /// One line for each reason for which a member and its peers refuse each other.
-pub(super) fn refusal_messages(state: &MonitorState, roster: &QuorumStatus) -> Vec<String> {
+pub(super) fn refusal_messages(state: &MonitorState) -> Vec<String> {
     let mut lines = Vec::new();
     for polled in &state.members {
         let Some(report) = polled.current_report() else { continue };
@@ -20,12 +20,8 @@ pub(super) fn refusal_messages(state: &MonitorState, roster: &QuorumStatus) -> V
             by_reason.entry(&refusal.reason).or_default().push(refusal);
         }
         for refusals in by_reason.into_values() {
-            let message = match data_conflict(refusals[0]) {
-                // The texts of 1.1 advise on the data of both sides.
-                Some(description) if roster.has_leader => description.to_owned(),
-                // The text may be from any host that can reach a member.
-                Some(_) | None => refusals[0].message.replace(char::is_control, " "),
-            };
+            // The text may be from any host that can reach a member.
+            let message = refusals[0].message.replace(char::is_control, " ");
             let peers = join_list(refusals.iter().map(|refusal| refusal.peer));
             lines.push(format!("Member {} cannot work with {peers}: {message}", polled.name()));
         }
@@ -52,7 +48,7 @@ pub(super) fn advice_beside_quorum(state: &MonitorState, roster: &QuorumStatus) 
         // A member of the quorum's own ensemble may be restarting, and remember an old refusal.
         let is_own = status.identity.as_deref().is_some_and(|own| identities.contains(own));
         for refusal in status.refusals.iter().filter(|refusal| quorum.contains(&refusal.peer)) {
-            if data_conflict(refusal).is_none() {
+            if !is_about_data(refusal) {
                 misconfigured.insert(id);
             } else if !is_own {
                 with_other_data.insert(id);
@@ -77,17 +73,15 @@ fn has_quorum(status: &MemberStatus) -> bool {
     matches!(status.mode(), Some(ServerMode::Leader | ServerMode::Follower | ServerMode::Observer))
 }
 
-/// What is wrong, if the refusal is about the members' data.
-fn data_conflict(refusal: &PeerRefusal) -> Option<&'static str> {
-    let found = DATA_CONFLICTS.iter().find(|(reason, _)| reason.name() == refusal.reason);
-    found.map(|(_, description)| *description)
+fn is_about_data(refusal: &PeerRefusal) -> bool {
+    DATA_CONFLICTS.iter().any(|reason| reason.name() == refusal.reason)
 }
 
-const DATA_CONFLICTS: [(RefusalReason, &str); 4] = [
-    (RefusalReason::TwoHistories, "they have two histories"),
-    (RefusalReason::OtherEnsemble, "they have data of different ensembles"),
-    (RefusalReason::BeforeRecovery, "a restore or a recovery separates their data"),
-    (RefusalReason::OtherInitialState, "their logs began with different states"),
+const DATA_CONFLICTS: [RefusalReason; 4] = [
+    RefusalReason::TwoHistories,
+    RefusalReason::OtherEnsemble,
+    RefusalReason::BeforeRecovery,
+    RefusalReason::OtherInitialState,
 ];
 const OTHER_DATA: &str = "have other data. If their server lines and volumes are right, stop them, \
     move everything but myid out of their data directories, and start them. Keep those files, which \

@@ -141,8 +141,8 @@ fn the_next_step_names_a_copied_id_or_a_copied_wildcard() {
 
 #[test]
 fn two_servers_with_one_id_are_named_and_not_relied_on() {
-    let third = |instance: Option<&str>, host| MemberStatus {
-        instance: instance.map(str::to_owned),
+    let third = |instance: &str, host| MemberStatus {
+        instance: Some(instance.to_owned()),
         server_lines: Some(lines(3).replace("zk3", host)),
         ..member(3, "follower", 3)
     };
@@ -151,15 +151,13 @@ fn two_servers_with_one_id_are_named_and_not_relied_on() {
         |one, other| polled([leader.clone(), member(2, "follower", 3), one, other].map(Some));
 
     // Two addresses of one server.
-    for instance in [Some("a"), None] {
-        let state = poll(third(instance, "zk3"), third(instance, "zk3"));
-        check(&state, &expect!["Healthy: 3 of 3 voters are in sync; yes yes yes yes"]);
-    }
+    let state = poll(third("a", "zk3"), third("a", "zk3"));
+    check(&state, &expect!["Healthy: 3 of 3 voters are in sync; yes yes yes yes"]);
     // The new host has taken over the name.
-    let state = poll(third(Some("a"), "zk3"), third(Some("b"), "zk3"));
+    let state = poll(third("a", "zk3"), third("b", "zk3"));
     check(&state, &expect!["Degraded: 2 of 3 voters are in sync; no no yes yes"]);
-    // Release 1.1 reports no instance.
-    let state = poll(third(None, "zk3"), third(None, "old"));
+    // The old host has another name.
+    let state = poll(third("a", "zk3"), third("b", "old"));
     check(&state, &expect!["Degraded: 2 of 3 voters are in sync; no no yes yes"]);
     let expected = "Several servers run as member 3, and disturb each other: zk3:2181 (its own line \
         has zk3:2888) and zk4:2181 (its own line has old:2888). The leader lists it at zk3:2888. Stop \

@@ -132,7 +132,7 @@ fn parse_response(status: StatusCode, body: &str) -> Result<Value, String> {
             )
         }
         (_, Some(error)) if error.starts_with("Unknown command") => {
-            "runs ZooKeeper or an older release of Quorate, which lacks this command".to_owned()
+            "runs ZooKeeper, which lacks this command".to_owned()
         }
         (_, Some(error)) => error.to_owned(),
         (_, None) => format!("{status}: {}", String::from_iter(body.trim().chars().take(200))),
@@ -150,7 +150,9 @@ mod tests {
     #[test]
     fn a_refusal_says_what_to_do() {
         let advice = |status, body| parse_response(status, body).unwrap_err();
-        assert!(advice(StatusCode::OK, r#"{"error":"Unknown command: top"}"#).contains("older"));
+        assert!(
+            advice(StatusCode::OK, r#"{"error":"Unknown command: top"}"#).contains("ZooKeeper")
+        );
         assert!(advice(StatusCode::FORBIDDEN, r#"{"error":"No"}"#).contains("--auth-file"));
         assert!(advice(StatusCode::UNAUTHORIZED, "needs a token").contains("--token-file"));
         assert!(advice(StatusCode::OK, "<html>").starts_with("200"));

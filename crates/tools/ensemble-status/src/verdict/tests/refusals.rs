@@ -1,4 +1,4 @@
-//! Tests the advice for every kind of refusal, including those that need other releases.
+//! Tests the advice for every kind of refusal.
 
 use super::{member, polled};
 use crate::EnsembleStatus;
@@ -29,15 +29,6 @@ fn no_refusal_leads_to_advice_on_a_serving_quorum() {
         let (quorum, step) = advice.split_once("leave their data as it is. ").unwrap();
         assert!(quorum.starts_with("The members 1, 2 serve"), "{advice}");
         assert!(step.contains("he members 3") && !step.contains(['1', '2']), "{advice}");
-    }
-}
-
-#[test]
-fn the_advice_of_an_earlier_release_is_not_repeated_beside_a_quorum() {
-    use RefusalReason::{BeforeRecovery, OtherEnsemble, OtherInitialState, TwoHistories};
-    for reason in [TwoHistories, OtherEnsemble, BeforeRecovery, OtherInitialState] {
-        let status = beside_quorum(refused(3, 1, reason, "move the peer's data aside"));
-        assert!(!status.problems.concat().contains("aside"), "{:?}", status.problems);
     }
 }
 
