@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 /// What a connected process has shown.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum LoginStatus {
-    /// It has no login, or runs an earlier release and so creates open znodes.
+    /// It has not shown a login.
     Unknown,
     Other,
     Admitted,

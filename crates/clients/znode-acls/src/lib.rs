@@ -12,9 +12,7 @@
 //!
 //! Invariant: unless the operator names an ACL, a subtree gets an ACL only if every connected
 //! process has shown that this ACL admits it, and so has every process that failed to within the
-//! last day. An open subtree whose protection is required waits only for connected processes. A
-//! process of an earlier release shows nothing, so a rolling upgrade ends before the protection
-//! begins.
+//! last day. An open subtree whose protection is required waits only for connected processes.
 
 mod awaited_processes;
 mod enforcer;

@@ -105,12 +105,8 @@ impl AgentCore {
     /// Compares this agent with all members.
     #[must_use]
     pub fn access_report(&self) -> AclConsistencyReport {
-        // An agent without any of the tags may run an earlier release. If it does not, it reports
-        // the difference itself.
         let differs = |view: &swim::MemberView| {
-            let tags = member_tags(view);
-            tags.keys().any(|tag| is_access_tag(tag))
-                && tags.get(CHECKSUM_TAG) != self.access.checksum.as_ref()
+            member_tags(view).get(CHECKSUM_TAG) != self.access.checksum.as_ref()
         };
         let differing = self.swim.members().filter(|view| view.state.is_living() && differs(view));
         AclConsistencyReport {
@@ -327,16 +323,11 @@ impl AgentCore {
 /// Whether a gossip tag is only for other agents. Clients do not see such tags.
 pub(crate) fn is_internal_tag(tag: &str) -> bool {
     let store_tags = [STORE_TAG, STORE_CLAIM_TAG, ENSEMBLE_TAG, MEMBER_ID_TAG];
-    is_access_tag(tag)
-        || store_tags.contains(&tag)
-        || [STARTUP_TAG, TOKEN_SOURCE_TAG].contains(&tag)
+    let access_tags = [EPOCH_TAG, DENY_SOURCE_TAG, CHECKSUM_TAG, TOKEN_SOURCE_TAG];
+    store_tags.contains(&tag) || access_tags.contains(&tag) || tag == STARTUP_TAG
 }
 
-fn is_access_tag(tag: &str) -> bool {
-    [EPOCH_TAG, DENY_SOURCE_TAG, CHECKSUM_TAG].contains(&tag)
-}
-
-/// Says where an agent stores keys. An agent of release 1.1 lacks it.
+/// Says where an agent stores keys. Only an agent of a release before 1.2 lacks it.
 pub const STORE_TAG: &str = "store";
 /// The identity of the ensemble in which a server serves.
 pub const ENSEMBLE_TAG: &str = "ensemble";

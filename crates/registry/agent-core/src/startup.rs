@@ -42,7 +42,7 @@ pub(crate) enum StartupStage {
 }
 
 impl StartupStage {
-    /// The value of [`STARTUP_TAG`]. An agent with the catalog has none, like an agent of 1.0.
+    /// The value of [`STARTUP_TAG`]. An agent with the catalog has none.
     pub(crate) fn tag(self) -> Option<&'static str> {
         match self {
             StartupStage::Joining => Some("joining"),

@@ -163,8 +163,8 @@ impl AgentCore {
         }
         let why = match unknown {
             Some(name) => format!(
-                "the agent {name:?} may have a management token, but is down or runs an earlier \
-                 release: start it, upgrade it, or remove it with `force-leave --prune`"
+                "the agent {name:?} may have a management token, but has not reported: start \
+                 it, or remove it with `force-leave --prune`"
             ),
             None if !self.registry.has_catalog() => {
                 "this agent has not joined its cluster".to_owned()
@@ -175,7 +175,7 @@ impl AgentCore {
     }
 }
 
-/// Says whether an agent's files define tokens. An agent of version 1.0 lacks it.
+/// Says whether an agent's files define tokens.
 pub(crate) const TOKEN_SOURCE_TAG: &str = "acl-tokens";
 const TOKENS_IN_FILES: &str = "files";
 const NO_TOKENS: &str = "none";

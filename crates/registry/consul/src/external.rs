@@ -179,7 +179,7 @@ fn parse_definition(mut fields: BodyFields) -> Result<Option<String>, HttpReject
     definition.extend((!headers.is_empty()).then(|| ("Header".to_owned(), json!(headers))));
     let args = fields.take_strings("ScriptArgs")?;
     definition.extend((!args.is_empty()).then(|| ("ScriptArgs".to_owned(), json!(args))));
-    // Consul accepts unknown fields here, and so did version 1.0.
+    // Consul accepts unknown fields here.
     Ok((!definition.is_empty()).then(|| Value::Object(definition).to_string()))
 }
 

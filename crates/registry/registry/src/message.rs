@@ -174,8 +174,8 @@ pub(crate) enum AntiEntropyResponse<'b> {
         buried: Vec<PurgedOwner<'b>>,
         #[n(3)]
         is_whole: bool,
-        /// Whether the sender is itself waiting for its cluster's catalog. Version 1.0 omits this.
-        #[cbor(n(4), default)]
+        /// Whether the sender is itself waiting for its cluster's catalog.
+        #[n(4)]
         lacks_catalog: bool,
         /// The owners that have failed or left, if there are any and the comparison is thorough.
         /// Gossip forgets them when all agents restart. Version 1.2 omits this.

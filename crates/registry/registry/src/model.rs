@@ -80,7 +80,7 @@ pub struct Node {
     /// Metadata set by the operator.
     #[n(3)]
     pub meta: BTreeMap<String, String>,
-    /// The HTTP API of the host's agent. `None` if there is none, or if the agent runs release 1.0.
+    /// The HTTP API of the host's agent. `None` if there is none, and in records that 1.0 saved.
     #[n(4)]
     pub api: Option<AgentApi>,
 }

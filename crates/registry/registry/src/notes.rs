@@ -8,8 +8,8 @@
 //! their writers: when an agent dies, another agent adopts the notes that only the dead agent held.
 //!
 //! Service names are case-insensitive, but a note is stored under the spelling that its writer
-//! used, where agents of release 1.0 look for it. Each spelling has its own register. A read
-//! returns the notes of all spellings, and a write clears those of the other spellings.
+//! used, as in the state files of all releases. Each spelling has its own register. A read returns
+//! the notes of all spellings, and a write clears those of the other spellings.
 //!
 //! For causal consistency, clients carry a [`CausalSession`] from agent to agent. An agent rejects
 //! a request if the session has seen a note that the agent has not received yet. An agent also

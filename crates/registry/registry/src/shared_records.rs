@@ -8,10 +8,6 @@
 //! write has no live holder, another agent copies the write and keeps its timestamp.
 //!
 //! Invariant: only a later write removes a shared record. Losing the record's holder never does.
-//!
-//! Agents of the previous release ignore timestamps and removals, and treat a shared record as an
-//! ordinary record of its holder. A removed record still disappears on those agents, because the
-//! holder drops its copy as soon as the write is superseded.
 
 use crate::catalogue::RecordChange;
 use crate::local_registrations::{RecordWrite, encode_bytes};

@@ -124,7 +124,7 @@ impl DnsServer {
                 let query = ForwardedDnsQuery {
                     message: query.to_vec().into(),
                     is_by_tcp: by == Transport::Tcp,
-                    token: Some(acl.effective_secret(acl.dns_secret.as_deref()).to_owned()),
+                    token: acl.effective_secret(acl.dns_secret.as_deref()).to_owned(),
                 };
                 answer = self.0.datacenters.forward_dns(&name, query).await.unwrap_or(answer);
             }

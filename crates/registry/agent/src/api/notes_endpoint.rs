@@ -138,7 +138,10 @@ async fn read_notes(
     let NotesParams { subject, mut seen, agents } = params;
     let others = query_peers(host, agents, &PeerRequest::NotesContext(subject.clone())).await?;
     for answer in others {
-        seen.observe(&subject, &minicbor::decode(&answer).unwrap_or_default());
+        // An empty context would count the agent, and miss the notes that only it has.
+        let context = minicbor::decode(&answer)
+            .map_err(|error| (503, format!("an agent's response cannot be read: {error}")))?;
+        seen.observe(&subject, &context);
     }
     wait_until_caught_up(host, &seen).await?;
     Ok(notes_response(host, &subject, seen))

@@ -69,8 +69,7 @@ impl PeerRequestDispatcher {
                 Some(encode_response(&self.datacenters.lan_host.apply_keyring_command(order).await))
             }
             PeerRequest::DatacenterKeyring(order, token) => Some(encode_response(
-                &key_rotation::apply_forwarded_command(&self.datacenters, &order, token.as_deref())
-                    .await,
+                &key_rotation::apply_forwarded_command(&self.datacenters, &order, &token).await,
             )),
             PeerRequest::Http(request) => Some(encode_response(&ForwardedResponse::for_peer(
                 self.http_api.handle_forwarded_request(&request).await,
@@ -86,7 +85,7 @@ impl PeerRequestDispatcher {
             }
             PeerRequest::Dns(query) => {
                 let by = if query.is_by_tcp { Transport::Tcp } else { Transport::Udp };
-                self.dns_server.look_up(by, &query.message, query.token.as_deref())
+                self.dns_server.look_up(by, &query.message, Some(&query.token))
             }
             PeerRequest::NotesContext(subject) => {
                 let notes = self

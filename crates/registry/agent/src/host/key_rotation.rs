@@ -85,7 +85,7 @@ async fn apply_in_all_datacenters(
 ) -> Result<Vec<KeyringStatus>, ApiResponse> {
     let mut all = Vec::new();
     for datacenter in datacenters.remote_names() {
-        let request = PeerRequest::DatacenterKeyring(command.clone(), Some(token.to_owned()));
+        let request = PeerRequest::DatacenterKeyring(command.clone(), token.to_owned());
         let answer = datacenters.send_request(Some(&datacenter), request, SITE_MAX).await;
         let census = answer.and_then(|answer| minicbor::decode(&answer).ok());
         let census: KeyringStatus = census
@@ -117,23 +117,18 @@ fn error_response(why: &str) -> ApiResponse {
 pub(crate) async fn apply_forwarded_command(
     datacenters: &DatacenterRouter,
     command: &KeyringCommand,
-    token: Option<&str>,
+    token: &str,
 ) -> KeyringStatus {
     let access =
         if *command == KeyringCommand::List { AccessLevel::Read } else { AccessLevel::Write };
-    let check = |token| {
-        datacenters.lan_host.acl().rules_for_secret(Some(token))?.check_access(
-            ResourceKind::Keyring,
-            access,
-            "",
-        )
-    };
-    match token.map(check) {
-        Some(Err(response)) => {
+    let acl = datacenters.lan_host.acl();
+    let rules = acl.rules_for_secret(Some(token));
+    match rules.and_then(|rules| rules.check_access(ResourceKind::Keyring, access, "")) {
+        Ok(()) => apply_in_local_datacenter(datacenters, command).await,
+        Err(response) => {
             let denial = Some(String::from_utf8_lossy(&response.body).into_owned());
             KeyringStatus { denial, ..KeyringStatus::default() }
         }
-        Some(Ok(())) | None => apply_in_local_datacenter(datacenters, command).await,
     }
 }
 

@@ -28,9 +28,9 @@ pub(crate) enum PeerRequest {
     Keyring(#[n(0)] KeyringCommand),
     /// Applies a keyring command on all agents of the receiver's datacenter. The response is a
     /// [`KeyringStatus`](crate::host::key_rotation::KeyringStatus). The receiver checks the client's
-    /// token, which earlier releases do not send.
+    /// token.
     #[n(1)]
-    DatacenterKeyring(#[n(0)] KeyringCommand, #[n(1)] Option<String>),
+    DatacenterKeyring(#[n(0)] KeyringCommand, #[n(1)] String),
     /// Handles an HTTP request that a client sent to another agent. The response is a
     /// [`ForwardedResponse`](crate::api::datacenters::ForwardedResponse).
     #[n(2)]
@@ -66,7 +66,7 @@ pub(crate) struct ForwardedHttpRequest {
     pub(crate) body: ByteVec,
     /// The client's ACL token. The agent that answers the request checks it.
     #[n(3)]
-    pub(crate) token: Option<String>,
+    pub(crate) token: String,
 }
 
 impl ForwardedHttpRequest {
@@ -76,14 +76,14 @@ impl ForwardedHttpRequest {
             method: request.method.to_owned(),
             target: request.target(),
             body: request.body.to_vec().into(),
-            token: Some(tokens.effective_secret(request.token_secret()).to_owned()),
+            token: tokens.effective_secret(request.token_secret()).to_owned(),
         }
     }
 
     /// The request as the receiver handles it.
     pub(crate) fn to_request(&self) -> Result<ApiRequest<'_>, ApiResponse> {
         let request = ApiRequest::new(&self.method, &self.target, &self.body)?;
-        Ok(request.forwarded(self.token.as_deref()))
+        Ok(request.forwarded(Some(&self.token)))
     }
 }
 
@@ -95,9 +95,9 @@ pub(crate) struct ForwardedDnsQuery {
     /// Whether the client used TCP, which allows a large response.
     #[n(1)]
     pub(crate) is_by_tcp: bool,
-    /// The token for DNS of the agent that the client asked. Earlier releases send none.
+    /// The token for DNS of the agent that the client asked.
     #[n(2)]
-    pub(crate) token: Option<String>,
+    pub(crate) token: String,
 }
 
 /// A received request and the channel for its response.

@@ -88,11 +88,12 @@ fn choose_founders(
             member.name
         ));
     }
+    view.require_supported_agents()?;
     if let Some(agent) = &view.agent_with_other_store {
         return Err(format!(
-            "the agent {agent} has an ensemble of its own, or runs an earlier release. Servers start \
-             without its keys and tokens: save those, then restart it with this release and without \
-             --ensemble, or remove it with `quorate agent force-leave`"
+            "the agent {agent} has an ensemble of its own. Servers start without its keys and \
+             tokens: save those, then restart it without --ensemble, or remove it with \
+             `quorate agent force-leave`"
         ));
     }
     let Some(expected) = own.expected else {
@@ -206,9 +207,11 @@ mod tests {
     #[test]
     fn servers_that_have_heard_of_another_store_found_nothing() {
         let all = empty_servers(&["a", "b", "c"]);
-        let old_agent = Some("old".to_owned());
-        let view = ClusterView { agent_with_other_store: old_agent, ..ClusterView::default() };
-        assert_waits(&all, &view, "earlier release");
+        let agent = || Some("other".to_owned());
+        let view = ClusterView { agent_with_other_store: agent(), ..ClusterView::default() };
+        assert_waits(&all, &view, "an ensemble of its own");
+        let view = ClusterView { unsupported_agent: agent(), ..ClusterView::default() };
+        assert_waits(&all, &view, "upgrade all agents to 1.2 first");
         let failed = KnownServer { is_alive: false, ..KnownServer::live_member("z", Some(1)) };
         assert_waits(
             &all,

@@ -25,8 +25,10 @@ pub(crate) struct ClusterView {
     /// The servers that have not left, by name. This agent is among them if it is one.
     pub(crate) servers: Vec<KnownServer>,
     pub(crate) bridges: Vec<KnownBridge>,
-    /// An agent that has another ensemble, or is too old to say whether it has.
+    /// An agent that has another ensemble, or a kind of store that this release does not know.
     pub(crate) agent_with_other_store: Option<String>,
+    /// An agent of a release before 1.2, which does not say whether it has an ensemble.
+    pub(crate) unsupported_agent: Option<String>,
     /// The other agents that have an ensemble, including those that have left.
     pub(crate) other_store_users: Vec<StoreUser>,
 }
@@ -114,7 +116,6 @@ pub(crate) fn initial_tags(options: &AgentOptions) -> BTreeMap<String, String> {
         tags.insert(STORE_CLAIM_TAG.to_owned(), claim.to_string());
     }
     if options.config.quorate.consul_bridge.url.is_some() {
-        // Release 1.1 leaves the value empty too.
         let forwards = options.forwards_keys_to_consul().map(|forwards| forwards.to_string());
         tags.insert(BRIDGE_TAG.to_owned(), forwards.unwrap_or_default());
     }
@@ -127,10 +128,15 @@ pub(crate) fn watch_cluster(host: GossipHost) -> ClusterWatch {
     let read = move || Arc::new(ClusterView::current(&host));
     let (sender, receiver) = watch::channel(read());
     tokio::spawn(async move {
+        let mut has_reported = false;
         while !sender.is_closed() {
             // Pruning an agent, and a change of this agent's own tags, raise no event.
             drop(tokio::time::timeout(REFRESH_INTERVAL, changes.changed()).await);
             let view = read();
+            if !has_reported && let Err(text) = view.require_supported_agents() {
+                tracing::error!("{text}");
+            }
+            has_reported = view.unsupported_agent.is_some();
             if view != *sender.borrow() {
                 sender.send_replace(view);
             }
@@ -181,6 +187,9 @@ impl ClusterView {
             }
             match role {
                 Some(StoreRole::Client) => {}
+                None if !tags.contains_key(STORE_TAG) => {
+                    view.unsupported_agent = Some(name.to_owned());
+                }
                 Some(StoreRole::External) | None => {
                     view.agent_with_other_store = Some(name.to_owned());
                 }
@@ -202,6 +211,16 @@ impl ClusterView {
         }
         view.servers.sort_by(|a, b| a.name.cmp(&b.name));
         view
+    }
+
+    /// Fails with the advice for the operator if an agent runs a release before 1.2.
+    pub(crate) fn require_supported_agents(&self) -> Result<(), String> {
+        let Some(agent) = &self.unsupported_agent else { return Ok(()) };
+        Err(format!(
+            "the agent {agent} runs a release before 1.2, which cannot work with this one: upgrade \
+             all agents to 1.2 first, or stop them all and start them with this release. If that \
+             agent is gone, remove it with `quorate agent force-leave`"
+        ))
     }
 
     /// Refuses a request while servers serve two ensembles, each of which would grant the same lock.

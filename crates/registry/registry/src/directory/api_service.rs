@@ -2,8 +2,7 @@
 //!
 //! Consul lists its servers there. Here any agent can serve any request, so the directory picks a
 //! few from what the hosts' records announce. Agents with the same records and membership pick the
-//! same ones. The instances are not replicated: a bridge of release 1.0 would copy them into
-//! Consul, and they would outlast a rollback.
+//! same ones, so the instances need not be replicated.
 
 use super::ServiceDirectory;
 use super::claims::KeyClaim;

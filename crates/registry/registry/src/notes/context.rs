@@ -1,20 +1,20 @@
 //! The causal context of a read of notes, which covers all spellings of the subject.
 //!
 //! The vectors of different spellings cannot be joined, because each register counts its writes
-//! separately. Release 1.0 knows only the vector of the spelling that the client used. That vector
-//! is therefore encoded first, and the rest follows as further CBOR items, which 1.0 ignores.
+//! separately. The encoding is the one that agents and tokens of release 1.2 use: two CBOR items,
+//! without an array around them.
 
 use super::{CausalSession, NoteSubject};
 use crate::causality::VersionVector;
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 use std::collections::BTreeMap;
 
-/// The writes that a read has seen. It must be the last item of a message or token.
+/// The writes that a read has seen. It cannot be a field of another CBOR item.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NoteContext {
     /// The writes under the spelling that the reader used.
     pub vector: VersionVector,
-    /// That spelling, and the writes under the others. `None` if release 1.0 served the read.
+    /// That spelling, and the writes under the others. `None` if nothing was read.
     spellings: Option<(NoteSubject, CausalSession)>,
 }
 
@@ -51,8 +51,6 @@ impl<C> Encode<C> for NoteContext {
 
 impl<'b, C> Decode<'b, C> for NoteContext {
     fn decode(decoder: &mut Decoder<'b>, _: &mut C) -> Result<NoteContext, decode::Error> {
-        let vector = decoder.decode()?;
-        let has_more = decoder.position() < decoder.input().len();
-        Ok(NoteContext { vector, spellings: if has_more { decoder.decode()? } else { None } })
+        Ok(NoteContext { vector: decoder.decode()?, spellings: decoder.decode()? })
     }
 }

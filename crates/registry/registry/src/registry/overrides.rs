@@ -46,7 +46,7 @@ impl Registry {
     pub(super) fn apply_overrides(&mut self, now: Time, out: &mut Vec<Output>) {
         for key in std::mem::take(&mut self.overridden) {
             let (own, mut tags) = (self.own_record(&key), None);
-            // The writer did not know that the record is this agent's, or runs an earlier release.
+            // The writer did not know that the record is this agent's.
             if let Some(external) = self.shared.get(&key)
                 && (own.is_some() || tag_overridable_service(&external).is_some())
             {

@@ -26,7 +26,7 @@ fn expect(network: &mut Network, hosts: &[usize]) {
 
 #[test]
 fn at_most_five_agents_are_listed_and_others_take_their_place() {
-    // Agent 0 announces nothing, as in release 1.0.
+    // Agent 0 has no HTTP API.
     let mut network = Network::new(8, 1);
     (1..8).for_each(|agent| announce(&mut network, agent, Some(CLIENT)));
     expect(&mut network, &[1, 2, 3, 4, 5]);

@@ -282,7 +282,7 @@ fn a_note_is_shown_and_cleared_under_any_spelling() {
     let mut network = Network::new(2, 9);
     network.register(0, &[instance("agent-0", "a", "shop")]);
     let off = |why| Note { is_disabled: true, ..text(why) };
-    // Writes without a context leave what release 1.0 stores: unrelated notes for each spelling.
+    // Writes without a context leave unrelated notes for each spelling.
     write(&mut network, 0, &about("Shop"), off("first"), &NoteContext::default());
     write(&mut network, 1, &about("SHOP"), off("second"), &NoteContext::default());
     network.converge(MINUTE);
@@ -336,14 +336,9 @@ fn a_context_clears_nothing_on_another_service() {
 }
 
 #[test]
-fn contexts_are_exchanged_with_release_1_0() {
+fn a_context_without_its_spellings_is_refused() {
     let (mut network, shop) = (Network::new(1, 12), about("Shop"));
     write(&mut network, 0, &shop, text("old"), &NoteContext::default());
-    let context = network.agent(0).notes(&shop).context;
-    // That release decodes and encodes a bare vector.
-    let vector: VersionVector = minicbor::decode(&minicbor::to_vec(&context).unwrap()).unwrap();
-    assert_eq!(vector, context.vector);
-    let seen = minicbor::decode(&minicbor::to_vec(&vector).unwrap()).unwrap();
-    write(&mut network, 0, &shop, text("new"), &seen);
-    assert_eq!(texts(&mut network, 0, &shop), ["new"]);
+    let vector: VersionVector = network.agent(0).notes(&shop).context.vector;
+    assert!(minicbor::decode::<NoteContext>(&minicbor::to_vec(&vector).unwrap()).is_err());
 }

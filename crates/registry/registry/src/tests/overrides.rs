@@ -60,7 +60,7 @@ fn a_write_that_races_with_the_deregistration_leaves_no_instance() {
     }
 }
 
-/// Earlier releases write an external record, also for an instance of an agent.
+/// A writer that does not know the agent's instance yet writes an external record.
 #[test]
 fn an_external_record_never_hides_behind_an_agents_own() {
     for is_external_first in [true, false] {
