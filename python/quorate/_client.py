@@ -118,8 +118,6 @@ class Client:
     async def submit_message(self, steps: Iterable[Step], timeout: float | None, sender: dict[str, object]) -> str:
         body = to_json({"steps": list(steps), "key": str(uuid.uuid4()), "timeout": timeout, **sender})
         server, answer = await self.ask("messages", body, self._preferred)
-        if answer.status == 404:
-            raise TransactionError(f"{server} has no messages: upgrade it")
         name = _checked(answer).text("id")
         self._preferred = server
         return name

@@ -20,7 +20,7 @@ class Statements:
     check_tables: Sequence[str] = ()
     release: Sequence[str] = ()
     prepare: Sequence[str] = ()
-    #: These replace `prepare` in a branch without writes. Servers of earlier releases send none.
+    #: These replace `prepare` in a branch without writes. The test mode has none.
     commit_read_only: Sequence[str] = ()
     abandon: Sequence[str] = ()
     #: Only in the test mode: these fail if the branch could not be prepared.

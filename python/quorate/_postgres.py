@@ -66,7 +66,7 @@ class Postgres(Driver):
     def local_statements(self) -> Statements:
         # The savepoint keeps the constraints deferred for the rest of a test.
         constraints = ["SAVEPOINT quorate", "SET CONSTRAINTS ALL IMMEDIATE", "ROLLBACK TO quorate", "RELEASE quorate"]
-        return Statements(check=[_FIND_GUARD, *constraints])
+        return Statements(check=[_FIND_GUARD, *constraints], release=[_CLOSE_GUARD])
 
     async def begin(self) -> None:
         begin = [one for one in self.statements.begin if one != "BEGIN"] if self.statements else []
@@ -92,15 +92,14 @@ class Postgres(Driver):
             raise
 
     async def end(self) -> None:
-        statements = self.statements or Statements()
+        statements = self.statements or Statements(release=[_CLOSE_GUARD])
         prepare = list(statements.prepare)
         if prepare and self._always_sends_commit:
             prepare.append("BEGIN")  # otherwise that COMMIT causes a warning
         if self.has_left_transaction():
             self._note_early_end()
         self._is_working = False
-        # The server's statements also close the cursor, but servers of earlier releases send none.
-        await self.check([*(statements.release or ["CLOSE quorate_guard"]), *prepare])
+        await self.check([*statements.release, *prepare])
         await self._block.aclose()
         if self._changed_settings:
             self._close()
@@ -214,6 +213,7 @@ _NO_SUCH_CURSOR = "34000"
 # The error for the unknown setting quotes the text.
 GUARD = "DECLARE quorate_guard CURSOR WITH HOLD FOR SELECT current_setting('only Quorate may commit this transaction')"
 _FIND_GUARD = "MOVE 0 IN quorate_guard"
+_CLOSE_GUARD = "CLOSE quorate_guard"
 _ENDED_EARLY = "the program has ended a transaction in PostgreSQL itself, and its later statements may have committed"
 _DEFAULT_ACCESS = "SELECT set_config('transaction_read_only', current_setting('default_transaction_read_only'), true)"
 _WRITE_LOCKS = "SELECT relation FROM pg_locks WHERE pid = pg_backend_pid() AND mode = 'RowExclusiveLock'"

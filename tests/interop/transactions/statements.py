@@ -1,7 +1,6 @@
 """Transfers money through the HTTP API of `quorate tx serve`: statements.py API POSTGRES MARIADB_SOCKET
 
-It uses the API as clients of the previous release do, with the statements `commit` and `roll_back`. Both databases have
-a table `accounts`. The `transactions` tests of the crate e2e run the scripts in this directory.
+Both databases have a table `accounts`. The `transactions` tests of the crate e2e run the scripts in this directory.
 """
 
 from __future__ import annotations
@@ -109,13 +108,12 @@ class Shop:
         self.connection.close()
 
 
-def work(api: Api, transaction: str, store: Store, amount: int, prepares: bool = True) -> dict[str, list[str]]:
+def work(api: Api, transaction: str, store: Store, amount: int, prepares: bool = True) -> None:
     """Changes the balance in one database, and prepares the branch."""
     sql = api.statements(transaction, store.name)
     store.run([*sql["begin"], f"UPDATE accounts SET balance = balance + {amount} WHERE id = 1"])
     if prepares:
         store.run(sql["prepare"])
-    return sql
 
 
 class House:
@@ -138,14 +136,13 @@ class House:
 
 
 def commits(house: House, tally: Tally) -> None:
-    """The transfer commits, whether the client or the server finishes the branches."""
+    """The transfer commits, whether the client stays connected or not."""
     api, (bank, shop) = house.api, house.stores()
     transfer = api.begin()
-    ends = [(store, work(api, transfer, store, amount)) for store, amount in ((bank, -10), (shop, 10))]
+    for store, amount in ((bank, -10), (shop, 10)):
+        work(api, transfer, store, amount)
     state = api.commit(transfer)
     tally.same("a commit is decided while the connections are open", True, state in ("committed", "committing"))
-    for store, sql in ends:
-        store.run(sql["commit"])
     end = time.monotonic() + SECONDS_MAX
     while api.commit(transfer) != "committed" and time.monotonic() < end:
         time.sleep(0.05)
@@ -177,9 +174,8 @@ def rolls_back(house: House, tally: Tally) -> None:
     tally.same("nothing has moved", (80, 120), house.balances())
 
     transfer = api.begin()
-    sql = work(api, transfer, shop, 10)
+    work(api, transfer, shop, 10)
     _, told = api.say(f"{transfer}/abort", {})
-    shop.run(sql["roll_back"])
     tally.same("an abort rolls back", ("aborted", (80, 120)), (told.get("state"), house.balances()))
     status, told = api.say(f"{transfer}/branches", {"database": "shop"})
     tally.same(f"a late branch is refused: {told}", 409, status)

@@ -68,7 +68,6 @@ struct SubmitMessageRequest {
     check_after: Option<f64>,
 }
 
-/// This is not in the body, where servers of earlier releases would refuse it.
 #[derive(Debug, Deserialize)]
 struct BeginQuery {
     /// The databases in which to open a branch, separated by commas.
@@ -83,8 +82,9 @@ struct BeginResponse {
     branches: Vec<BranchResponse>,
 }
 
-#[derive(Debug, Default, Deserialize)]
+#[derive(Debug, Deserialize)]
 struct EndRequest {
+    #[serde(default)]
     withdraw: Vec<ClientBranch>,
 }
 
@@ -378,19 +378,17 @@ async fn add_step(State(state): State<ApiState>, Path(id): Path<String>, body: B
 }
 
 async fn commit(State(state): State<ApiState>, Path(id): Path<String>, body: Bytes) -> Response {
-    commit_or_abort(state, id, true, &body).await
+    commit_or_abort(state, id, true, body).await
 }
 
 async fn abort(State(state): State<ApiState>, Path(id): Path<String>, body: Bytes) -> Response {
-    commit_or_abort(state, id, false, &body).await
+    commit_or_abort(state, id, false, body).await
 }
 
-async fn commit_or_abort(state: ApiState, id: String, commits: bool, body: &[u8]) -> Response {
-    // Earlier releases ignore the body, so their clients may send anything. Withdrawing nothing is
-    // safe, because a branch that is not prepared then aborts the transaction.
-    let EndRequest { withdraw } = parse_json_body(body).unwrap_or_default();
+async fn commit_or_abort(state: ApiState, id: String, commits: bool, body: Bytes) -> Response {
     state
         .run_handler(async move |service: Arc<TransactionService>| {
+            let EndRequest { withdraw } = parse_json_body(&body)?;
             Ok(Json(service.commit_or_abort(parse_transaction_id(&id)?, commits, withdraw).await?)
                 .into_response())
         })

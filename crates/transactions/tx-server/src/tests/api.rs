@@ -42,6 +42,7 @@ async fn invalid_requests_get_clear_errors() {
         (begin, json!({ "key": "k".repeat(201) }), 400, "200 bytes"),
         (begin, json!({ "key": "" }), 400, "must not be empty"),
         (begin, json!({ "retry": true }), 400, "needs a key"),
+        (&format!("{order}/commit"), json!({ "withdraw": "bank" }), 400, "invalid body"),
         ("/v1/transactions/999-1/commit", json!({}), 404, "999-1"),
         ("/v1/transactions/x/commit", json!({}), 400, "not a transaction name"),
     ];

@@ -38,9 +38,6 @@ pub(crate) struct BranchResponse {
     prepare: Vec<String>,
     commit_read_only: Vec<String>,
     abandon: Vec<String>,
-    /// Always empty. Clients of earlier releases run it.
-    commit: Vec<String>,
-    roll_back: Vec<String>,
 }
 
 impl BranchResponse {
@@ -55,8 +52,6 @@ impl BranchResponse {
             prepare: statements.prepare,
             commit_read_only: statements.commit_read_only,
             abandon: statements.abandon,
-            commit: Vec::new(),
-            roll_back: statements.roll_back,
         }
     }
 }
