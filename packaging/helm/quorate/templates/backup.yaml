@@ -6,8 +6,8 @@
 {{- if ge (int $backup.pod) (int (include "quorate.replicas" .)) }}{{ fail "backup.pod must be less than replicas" }}{{ end }}
 {{- $labels := include "quorate.toolLabels" . | fromYaml }}
 {{- $spec := include "quorate.podSpec" . | fromYaml }}
-{{- /* Earlier releases' values lack `mountData`, and their images lack `backup --pod`. */}}
-{{- $mountsData := or (dig "mountData" true $backup) (regexMatch `^v?1\.[01]($|[^0-9])` (toString .Values.image.tag)) }}
+{{- /* With `--reuse-values`, the stored values of a release may lack `mountData`. */}}
+{{- $mountsData := dig "mountData" true $backup }}
 {{- if not $mountsData }}
 {{- /*
 The job reaches the server through `pods/exec`. If it mounted the server's volume, SELinux could

@@ -52,11 +52,11 @@ fn krb5_properties(
     settings: &mut ResolvedSettings,
     outside: &ExternalInputs<'_>,
 ) -> Krb5Properties {
-    let mut properties = Krb5Properties::read(|key| settings.text(key));
-    // Release 1.0 ignored the key, so its users may name a file that they do not have.
-    if let Some(file) = properties.file.take_if(|it| (outside.read)(it.as_ref()) == Ok(None)) {
-        let text = format!("{KRB5_KEY}={file}: no such file, using the system's krb5.conf");
-        settings.warn_key(KRB5_KEY, text);
+    let properties = Krb5Properties::read(|key| settings.text(key));
+    if let Some(file) = &properties.file
+        && (outside.read)(file.as_ref()) == Ok(None)
+    {
+        settings.reject_key(KRB5_KEY, "no such file", "the path of a krb5.conf, or omit the key");
     }
     properties
 }

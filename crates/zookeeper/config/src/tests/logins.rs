@@ -134,10 +134,7 @@ fn javas_kerberos_properties_apply_if_a_section_uses_kerberos() {
         Some(sasl::Krb5Properties { file, realm, kdc })
     );
     let missing = outcome(load(&lines.replace("/jaas.conf", "/none")));
-    assert!(
-        missing.starts_with("accepted") && missing.contains("/none: no such file"),
-        "{missing}"
-    );
+    assert!(missing.starts_with("refused") && missing.contains("/none: no such file"), "{missing}");
 }
 
 const BY_TICKETS: &str = "quorum.auth.enableSasl=true\n\
