@@ -269,7 +269,7 @@ async fn join_wan_pool(options: &AgentOptions) -> Result<Option<GossipHost>, Sta
     }
 }
 
-/// Converts the external records that the previous release saved, so that they outlive this agent.
+/// Converts the external records in a state file of release 0.1, so that they outlive this agent.
 /// In that release, an external record belonged to the agent at which it was registered.
 fn migrate_external_records(host: &GossipHost) {
     host.with_registry(|registry, now, out| {

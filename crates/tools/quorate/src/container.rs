@@ -158,7 +158,7 @@ fn refuse_bitnami_setup(places: &Directories) -> Result<(), String> {
     if refusals.is_empty() { Ok(()) } else { Err(refusals.join("\n")) }
 }
 
-/// The image of Quorate 1.0 starts in `/`. This keeps the meaning of paths that rely on that: with
+/// The manual lets relative paths start at `/`, where release 1.0 has stored its data: with
 /// `dataDir=data`, a server would otherwise start without its data, and write outside its volume.
 fn change_to_root_if_needed(arguments: &Arguments, places: &Directories) -> io::Result<()> {
     if !std::env::current_dir().is_ok_and(|dir| is_zookeeper_home(&dir)) {

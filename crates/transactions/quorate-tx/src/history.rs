@@ -173,7 +173,7 @@ impl CommitStore {
                 match (index, *error) {
                     // A server has changed or finished the saga meanwhile.
                     (1, Refusal::BadVersion | Refusal::NoNode) => names.push(name),
-                    // Release 1.1 has run the key of a suspended saga again.
+                    // Stored data of release 1.1 can have an open saga beside a suspended one.
                     (2, Refusal::NodeExists) => {}
                     (_, error) => return Err(error),
                 }

@@ -127,7 +127,7 @@ async fn a_connection_by_tcp_does_not_move_to_a_socket() {
     assert_eq!(conn.query_first("SELECT @@port").await.unwrap(), Some(port));
 }
 
-/// The previous release put a connection id into the branch name. After a database restart, that id
+/// A branch that release 0.1 has left prepared has a connection id in its name. By now, that id
 /// may belong to another connection.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs databases"]

@@ -22,7 +22,7 @@
 //!   every try.
 //! - A confirm or cancel is sent only after its decision is stored. Even several drivers of one
 //!   saga therefore reach one decision.
-//! - A saga without [`SagaRules`] is stored as release 1.0 stores it.
+//! - A saga without [`SagaRules`] is stored without them, as are all sagas of release 1.0.
 
 mod demand;
 mod driver;

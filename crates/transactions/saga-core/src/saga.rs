@@ -35,18 +35,16 @@ pub struct SagaProgress {
     /// Release 1.2 drops this field, and the bodies and headers of the tries that it completes.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(crate) repeatable_tries: usize,
-    /// For display only: the steps that have left the list. Release 1.0 drops this field.
+    /// For display only: the steps that have left the list.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) finished: Vec<StepStatus>,
     /// The steps whose try an operator has skipped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) skipped: Vec<String>,
-    /// For display only: the caller's idempotency key, of which the name has only a hash. Release
-    /// 1.1 drops this field.
+    /// For display only: the caller's idempotency key, of which the name has only a hash.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
     /// Whether it was resumed after a restore, so that any of its tries may have been sent.
-    /// Release 1.1 drops this field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_lost_progress: bool,
     /// How it differs from a submitted saga.

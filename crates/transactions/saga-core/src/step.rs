@@ -1,7 +1,7 @@
 //! A step, as clients send it and as the ensemble stores it.
 //!
-//! Unset fields are not serialized, so that the previous release can still finish any step that
-//! does not use the newer fields.
+//! Unset fields are not serialized, because stored ids end with a checksum of this form: a new
+//! field must not change the id of an existing saga.
 
 use crate::RouteId;
 use serde::{Deserialize, Serialize};
@@ -135,7 +135,7 @@ pub struct StepFailure {
     pub first_ms: u64,
     /// The time of the last one.
     pub last_ms: u64,
-    /// Whether the service has said that it is still working. Release 1.1 drops this field.
+    /// Whether the service has said that it is still working.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_ongoing: bool,
 }

@@ -151,8 +151,8 @@ const REQUESTS_VERSION: u32 = 1;
 
 pub(crate) const RECONFIG_KEY: &str = "reconfigEnabled";
 /// Each member takes this setting from its own file, because the setting does not affect the result
-/// of any request. It is listed in `Config::replicated_settings` only because older releases
-/// compare it between members.
+/// of any request. It is listed in `Config::replicated_settings` only because release 1.2
+/// compares it between members.
 pub(crate) const DIGEST_KEY: &str = "digest.enabled";
 
 const ORIGIN_PREFIX: &str = "origin ";

@@ -122,7 +122,7 @@ impl Policy {
             (None, true) if name_match == NameMatch::Exact => {
                 self.grant(resource, NameMatch::Prefix, "", access)
             }
-            // Version 1.0 accepted any form of this rule. The others still have no effect.
+            // Stored policies may have this rule in any form. The other forms have no effect.
             _ if resource == ResourceKind::Acl => {}
             (None, false) => return Err(format!("expected {word} \"NAME\" {{ policy = … }}")),
             (_, true) => return Err(format!("expected {kind} = \"read\", \"write\" or \"deny\"")),

@@ -80,7 +80,7 @@ impl TokenPermissions {
     }
 
     /// The rules in a form that every release must keep, because agents compare its checksum.
-    /// It leaves out the rule for ACLs, as version 1.0 does.
+    /// It leaves out the rule for ACLs, as release 1.2 does.
     pub(super) fn canonical_text(&self) -> String {
         let tables = &self.tables[..ResourceKind::Acl as usize];
         let mut text = String::new();

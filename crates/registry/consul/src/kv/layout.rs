@@ -40,7 +40,7 @@ pub(crate) enum DirectoryChild {
 }
 
 impl ZnodeLayout {
-    /// The children that agents create in the root. Earlier releases elect a single `reaper`.
+    /// The children that agents create in the root. Stores of release 0.1 still have a `reaper`.
     pub const CHILDREN: &[&str] = &[
         "keys", "sessions", "agents", "held", "delays", "marks", "clock", "janitor", "reaper",
         "reapers", "bridges", "policy",
@@ -209,8 +209,8 @@ impl ZnodeLayout {
         format!("{}/policy/{}", self.root, escape(datacenter))
     }
 
-    /// The head of the stored ACLs. It is below `policy`, because agents of version 1.0 protect
-    /// only the children of the root that they know.
+    /// The head of the stored ACLs. It shares `policy` with the epochs, whose escaped names never
+    /// contain a `+`.
     #[must_use]
     pub fn acl_head_path(&self) -> String {
         format!("{}/policy/+acls", self.root)

@@ -13,7 +13,7 @@ pub struct SessionRecord {
     /// The host whose agent has created the session.
     pub node: String,
     /// The [id](SessionRecord::agent_id) of the agent that created the session. It is empty if that
-    /// agent ran the previous release. The session's znode is then ephemeral, and disappears with
+    /// agent ran release 0.1. The session's znode is then ephemeral, and disappears with
     /// that agent's process.
     pub agent: String,
     /// The id of that agent's data directory, which tells the agent from a later one with its name.

@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 #[serde(deny_unknown_fields)]
 pub(crate) struct SubtreeExportFile {
     format: String,
-    /// The path of the subtree's root. Files of earlier releases lack it.
+    /// The path of the subtree's root. Stored exports of 0.1 lack it.
     source: Option<String>,
     /// The znodes, keyed by their path relative to the subtree's root. The root's key is empty. In
     /// key order, a parent precedes its children.

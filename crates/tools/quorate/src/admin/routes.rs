@@ -56,8 +56,7 @@ pub(crate) fn admin_routes(
         .layer(axum::middleware::map_request(reject_trace_method))
 }
 
-/// The stricter probe is a query and not a path, so that a manifest that uses it also works with
-/// earlier releases.
+/// `/readyz?rejoined` is the stricter probe, for rolling restarts.
 async fn readiness(State(state): State<Arc<AdminState>>, uri: Uri) -> Response {
     let is_strict = uri.query() == Some("rejoined");
     if is_strict {

@@ -31,7 +31,7 @@ impl SagaRunner {
         };
         let next = saga.after_decision(decision, now_ms())?;
         if !self.store.end_suspension(&client, &reading.name, next.as_ref()).await? {
-            let why = "it was decided meanwhile, or an earlier release has run its key again";
+            let why = "it was decided meanwhile, or another saga has taken its key";
             return Err(ApiError::Conflict(why.to_owned()));
         }
         tracing::warn!(saga = id, ?decision, "an operator decided on a restored saga");

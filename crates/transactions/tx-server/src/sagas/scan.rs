@@ -2,7 +2,7 @@
 //!
 //! A watch on each saga would take too much memory. So once per second a server reads only the
 //! sagas that are new, that have lost their claim, or that an operator has changed, and a few others
-//! in rotation. The rotation finds what no notice covers, such as the commands of release 1.1.
+//! in rotation. The rotation finds what no notice covers.
 
 use crate::SagaRunner;
 use crate::sagas::reading::{Claim, READS_AT_ONCE};

@@ -3,8 +3,7 @@
 //! The log does not record which members are running, so this check cannot be made when the request
 //! is executed. The proposer makes the check instead, and marks a failing request by giving it a
 //! different operation number. The marked request is still ordered, so that its client gets the
-//! error in request order and the audit log records the attempt. Older releases do not know that
-//! operation number, so they reject the request too.
+//! error in request order and the audit log records the attempt.
 
 use super::KeeperState;
 use super::effective_settings::EffectiveSettings;

@@ -73,8 +73,8 @@ impl Keeper {
         }
         let (request, ids) = OrderedRequest::decode(item).expect("the order holds requests only");
         if request.op == OrderedRequest::SETTINGS {
-            // A settings entry yields an error transaction, as it does on older members that do not
-            // know the operation.
+            // A settings entry also yields an error transaction, as it does on members of 1.2 and
+            // in stored logs.
             self.apply_settings(apply_context.tree, request.body);
         }
         if self.service.in_force.unknown.is_some() {

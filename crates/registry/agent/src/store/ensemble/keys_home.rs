@@ -1,6 +1,6 @@
 //! Where the keys and sessions are during a move from Consul, and their import at its end.
 //!
-//! The data of the sessions' parent znode holds the state, because release 1.1 ignores that data.
+//! The data of the sessions' parent znode holds the state.
 //!
 //! Invariant: the state only moves forward, and the ensemble grants no lock while it says
 //! [`KeysHome::Consul`].

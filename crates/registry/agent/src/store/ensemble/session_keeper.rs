@@ -177,8 +177,8 @@ impl EnsembleClient {
         }
     }
 
-    /// Replaces a session's ephemeral znode with a persistent one, if an agent of the previous
-    /// release created the session on this node. Otherwise the znode would soon disappear, when the
+    /// Replaces a session's ephemeral znode with a persistent one, if an agent of release 0.1
+    /// has stored the session for this node. Otherwise the znode would soon disappear, when the
     /// ZooKeeper session of the old agent process expires.
     async fn migrate_ephemeral_session(
         &self,
