@@ -27,11 +27,12 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("config", "base java-config wire sasl broadcast member-status"),
     ("datagrams", "platform base keyring"),
     ("sockets", ""),
+    ("tx-layout", "base"),
     ("tree", "base jute wire"),
     ("keeper", "base jute metrics trace wire sasl broadcast tree"),
     ("storage", "platform base jute wire"),
     ("node", "base jute metrics trace wire broadcast replication paxos raft totem zab \
-        tree keeper storage"),
+        tx-layout tree keeper storage"),
     ("server", "platform base jute metrics trace wire sasl kerberos keyring tls broadcast \
         replication paxos totem zab config member-status datagrams tree \
         keeper storage node sockets allocator"),
@@ -54,9 +55,9 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("agent", "base keyring tls web quorate-client console swim registry health consul \
         dns probes agent-core sockets znode-acls wire member-status"),
     ("atomic-commit", "base"),
-    ("quorate-tx", "base tls quorate-client znode-acls atomic-commit"),
-    ("saga-core", "base"),
-    ("tx-server", "base line-files web quorate-client quorate-tx saga-core"),
+    ("quorate-tx", "base tls quorate-client znode-acls atomic-commit tx-layout"),
+    ("saga-core", "base tx-layout"),
+    ("tx-server", "base line-files web quorate-client quorate-tx saga-core tx-layout"),
     ("sim-kit", "base trace broadcast replication"),
     ("protocol-sim", "base jute trace wire broadcast replication paxos raft totem zab swim \
         registry health consul agent-core atomic-commit saga-core sim-kit"),
@@ -67,7 +68,8 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("lab", "base trace wire broadcast swim registry client-core atomic-commit sim-kit \
         protocol-sim sim"),
     ("commands", "platform base jute wire broadcast paxos member-status tree storage node web \
-        quorate-group quorate-client znode-acls quorate-tx tx-server sockets tls line-files"),
+        quorate-group quorate-client znode-acls quorate-tx tx-server sockets tls line-files \
+        tx-layout"),
     ("demo", "server web console quorate-client"),
     ("quorate", "platform allocator base metrics wire trace kerberos tls config member-status \
         storage server web ensemble-status console quorate-client quorate-test \

@@ -315,7 +315,7 @@ impl Command {
 async fn warn_if_root_is_unused(session: &CoordinatorSession) {
     let Ok((client, _)) = session.client(ROOT_CHECK_MAX).await else { return };
     let root = session.root();
-    for child in ["leases", "outcomes"] {
+    for child in [tx_layout::LEASES, tx_layout::OUTCOMES] {
         let stat = client.exists(&format!("{root}/{child}")).await;
         if !matches!(stat, Ok(Some(stat)) if stat.cversion == 0) {
             return;

@@ -9,6 +9,7 @@ use atomic_commit::sweep::GlobalTransactionId;
 use quorate_client::{Error as Refusal, ZnodeMode, if_there};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use tx_layout::ERRORS;
 
 /// Why a process has failed to commit or roll back a branch.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,7 +32,7 @@ impl Coordinator {
     pub async fn branch_errors(&self) -> Result<Vec<BranchError>, Error> {
         let store = &self.shared.store;
         let texts =
-            match store.read_children_data(&store.wait_for_lease().await.client, "errors").await {
+            match store.read_children_data(&store.wait_for_lease().await.client, ERRORS).await {
                 Err(Error::Ensemble(Refusal::NoNode)) => Vec::new(),
                 texts => texts?,
             };
@@ -83,7 +84,7 @@ impl LastBranchErrors {
         if text == last.1 && (text.is_empty() || lease.epoch == last.0) {
             return Ok(());
         }
-        let parent = format!("{}/errors", store.root);
+        let parent = format!("{}/{ERRORS}", store.root);
         let path = format!("{parent}/{}", lease.epoch);
         if if_there(lease.client.set(&path, text.clone(), None).await)?.is_none() {
             create_if_missing(&lease.client, &parent, "").await?;

@@ -1,16 +1,5 @@
 //! The data in the ensemble: which processes may record outcomes, and the records.
-//!
-//! | znode | content |
-//! |---|---|
-//! | `ROOT` | the domain of all branch names |
-//! | `ROOT/live/c-N` | ephemeral: the process with epoch N may record commits |
-//! | `ROOT/leases/N` | the first number of epoch N; its version counts heartbeats: see `continuity` |
-//! | `ROOT/lost` | the epochs whose records may be missing |
-//! | `ROOT/log/N/M` | the outcome of transaction N-M |
-//! | `ROOT/outcomes/N` | the outcomes of epoch N after their records are deleted: see `marks` |
-//! | `ROOT/reports/N-M` | a report for the operator about transaction N-M |
-//! | `ROOT/errors/N` | ephemeral: the errors of process N in finishing branches |
-//! | `ROOT/fence` | written before a read that must not miss a record |
+//! [`tx_layout`] describes the znodes.
 
 use crate::lease::{self, CoordinatorLease, LeaseResult};
 use crate::marks::{OutcomeRetention, RetainedOutcome};
@@ -27,6 +16,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::sync::{mpsc, oneshot, watch};
+use tx_layout::{FENCE, LIVE, LOG, REPORTS};
 
 /// Access to the data in the ensemble, through the current [`CoordinatorLease`].
 #[derive(Debug)]
@@ -118,11 +108,11 @@ impl CommitStore {
     }
 
     pub(crate) fn record_path(&self, id: GlobalTransactionId) -> String {
-        format!("{}/log/{}/{}", self.root, id.epoch, id.number)
+        format!("{}/{LOG}/{}/{}", self.root, id.epoch, id.number)
     }
 
     pub(crate) fn lease_path(&self, epoch: u64) -> String {
-        format!("{}/live/c-{epoch:010}", self.root)
+        format!("{}/{LIVE}/c-{epoch:010}", self.root)
     }
 
     /// Records a commit, unless the transaction already has a record or this process has lost its
@@ -196,7 +186,7 @@ impl CommitStore {
     /// Performs a write, so that this client's next read sees all earlier writes. Returns the
     /// ensemble's time in milliseconds.
     pub(crate) async fn sync_by_write(&self, client: &Client) -> Result<u64, Refusal> {
-        let stat = client.set(&format!("{}/fence", self.root), "", None).await?;
+        let stat = client.set(&format!("{}/{FENCE}", self.root), "", None).await?;
         Ok(stat.mtime.cast_unsigned())
     }
 
@@ -214,7 +204,7 @@ impl CommitStore {
     ) -> Result<Outcome, Error> {
         let lease = self.wait_for_lease().await;
         let record = OutcomeRecord { outcome, branches: Vec::new() };
-        let directory = format!("{}/log/{}", self.root, id.epoch);
+        let directory = format!("{}/{LOG}/{}", self.root, id.epoch);
         create_if_missing(&lease.client, &directory, "").await?;
         create_if_missing(&lease.client, &self.record_path(id), &record.to_string()).await?;
         let record = self.read_record(&lease.client, id).await?;
@@ -224,13 +214,13 @@ impl CommitStore {
     /// Stores a report for operators, which remains until they delete it.
     pub(crate) async fn store_report(&self, id: &str, text: &str) -> Result<(), Error> {
         tracing::error!(transaction = id, text, "a transaction needs an operator");
-        let path = format!("{}/reports/{id}", self.root);
+        let path = format!("{}/{REPORTS}/{id}", self.root);
         Ok(create_if_missing(&self.wait_for_lease().await.client, &path, text).await?)
     }
 
     /// The reports, by transaction id.
     pub(crate) async fn read_operator_reports(&self) -> Result<BTreeMap<String, String>, Error> {
-        let texts = self.read_children_data(&self.wait_for_lease().await.client, "reports").await?;
+        let texts = self.read_children_data(&self.wait_for_lease().await.client, REPORTS).await?;
         Ok(texts.into_iter().collect())
     }
 
@@ -255,7 +245,7 @@ impl CommitStore {
     }
 
     pub(crate) async fn forget_report(&self, id: &str) -> Result<(), Error> {
-        let path = format!("{}/reports/{id}", self.root);
+        let path = format!("{}/{REPORTS}/{id}", self.root);
         Ok(self.wait_for_lease().await.client.delete(&path, None).await?)
     }
 
@@ -265,7 +255,7 @@ impl CommitStore {
         &self,
         client: &Client,
     ) -> Result<(BTreeSet<u64>, BTreeSet<u64>, Watch), Error> {
-        let (live, log) = (format!("{}/live", self.root), format!("{}/log", self.root));
+        let (live, log) = (format!("{}/{LIVE}", self.root), format!("{}/{LOG}", self.root));
         let (live, log) = (client.children_watched(&live), client.children(&log));
         let (live, watch) = live.await?;
         let living = live.iter().filter_map(|name| epoch_of(name)).collect();
@@ -278,13 +268,13 @@ impl CommitStore {
         &self,
         client: &Client,
     ) -> Result<BTreeMap<u64, String>, Error> {
-        let texts = self.read_children_data(client, "live").await?.into_iter();
+        let texts = self.read_children_data(client, LIVE).await?.into_iter();
         Ok(texts.filter_map(|(name, label)| Some((epoch_of(&name)?, label))).collect())
     }
 
     /// The lowest epoch that has not been assigned yet.
     pub(crate) async fn next_epoch(&self, client: &Client) -> Result<u64, Error> {
-        Ok(next_epoch(&client.get(&format!("{}/live", self.root)).await?.1))
+        Ok(next_epoch(&client.get(&format!("{}/{LIVE}", self.root)).await?.1))
     }
 
     /// Reads all records of dead processes, and those of the live epochs that `wanted` selects.
@@ -294,7 +284,7 @@ impl CommitStore {
         wanted: impl Fn(u64) -> bool,
     ) -> Result<(EnsembleSnapshot<DatabaseKey>, RecordsById), Error> {
         self.sync_by_write(client).await?;
-        let (live, log) = (format!("{}/live", self.root), format!("{}/log", self.root));
+        let (live, log) = (format!("{}/{LIVE}", self.root), format!("{}/{LOG}", self.root));
         let (live, log) = (client.children_with_stat(&live), client.children(&log));
         let (live, stat) = live.await?;
         let next_epoch = next_epoch(&stat);
@@ -315,7 +305,7 @@ impl CommitStore {
         epoch: u64,
         records: &mut RecordsById,
     ) -> Result<(), Error> {
-        let names = if_there(client.children(&format!("{}/log/{epoch}", self.root)).await)?;
+        let names = if_there(client.children(&format!("{}/{LOG}/{epoch}", self.root)).await)?;
         let names = names.unwrap_or_default();
         let numbers: Vec<u64> = names.iter().filter_map(|name| name.parse().ok()).collect();
         for some in numbers.chunks(AT_ONCE) {
@@ -359,14 +349,13 @@ impl CommitStore {
     /// Deletes the `log` znodes of these epochs, if they have no children.
     pub(crate) async fn delete_epoch_nodes(&self, client: &Client, epochs: &[u64]) {
         for epoch in epochs {
-            let _ = client.delete(&format!("{}/log/{epoch}", self.root), None).await;
+            let _ = client.delete(&format!("{}/{LOG}/{epoch}", self.root), None).await;
         }
     }
 }
 
 fn next_epoch(live: &Stat) -> u64 {
-    // `cversion` counts both creations and deletions of children.
-    u64::try_from((i64::from(live.cversion) + i64::from(live.num_children)) / 2).unwrap_or(0)
+    tx_layout::next_epoch(live.cversion, live.num_children)
 }
 
 /// Creates a znode if it does not exist.

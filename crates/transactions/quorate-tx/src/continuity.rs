@@ -7,8 +7,7 @@
 //! Invariant: a claim names only acknowledged writes, so an unbroken history never looks broken.
 
 use atomic_commit::sweep::GlobalTransactionId;
-use std::fmt;
-use std::ops::Range;
+use tx_layout::LostEpochs;
 
 /// What a branch or a process knows that the ensemble has acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,11 +35,6 @@ pub(crate) enum Continuity {
     /// The ensemble has gone back to an earlier state, and has not recorded that yet.
     NewLoss,
 }
-
-/// The epochs that may have recorded commits which the ensemble lacks. They are stored as ranges
-/// without their end, such as `7..8 12..1000012`. No new lease has one of them.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct LostEpochs(Vec<Range<u64>>);
 
 impl LeaseClaim {
     /// `next_epoch` is the lowest that the ensemble has not assigned, and `trace` is that of the
@@ -79,34 +73,6 @@ pub(crate) fn may_delete_trace(epoch: u64, next_epoch: u64) -> bool {
     epoch < next_epoch.saturating_sub(TRACED_EPOCHS_MIN)
 }
 
-impl LostEpochs {
-    /// Parses the output of [`fmt::Display`].
-    pub(crate) fn parse(data: &[u8]) -> Option<LostEpochs> {
-        let mut ranges = Vec::new();
-        for word in std::str::from_utf8(data).ok()?.split_whitespace() {
-            let (start, end) = word.split_once("..")?;
-            ranges.push(start.parse().ok()?..end.parse().ok()?);
-        }
-        Some(LostEpochs(ranges))
-    }
-
-    pub(crate) fn contains(&self, epoch: u64) -> bool {
-        self.0.iter().any(|range| range.contains(&epoch))
-    }
-
-    pub(crate) fn insert(&mut self, epoch: u64) {
-        if !self.contains(epoch) {
-            self.0.push(epoch..epoch.saturating_add(1));
-        }
-    }
-}
-
-impl fmt::Display for LostEpochs {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|range| write!(f, "{}..{} ", range.start, range.end))
-    }
-}
-
 /// Three years at 10,000 transactions per second, and a thousandth of the range of first numbers.
 const TRANSACTIONS_PER_LEASE_MAX: u64 = 1_000_000_000_000;
 /// The traces of this many of the newest epochs are never deleted.
@@ -138,7 +104,5 @@ mod tests {
             let claim = LeaseClaim { id: GlobalTransactionId { epoch, number }, heartbeat };
             assert_eq!(claim.check(&lost, 2_000, trace), expected, "{case}");
         }
-        assert_eq!(LostEpochs::parse(lost.to_string().as_bytes()), Some(lost));
-        assert_eq!(LostEpochs::parse(b"3"), None);
     }
 }

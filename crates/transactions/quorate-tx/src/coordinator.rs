@@ -16,6 +16,7 @@ use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
+use tx_layout::LIVE;
 
 /// Begins transactions, and finishes those that other processes have left behind. Clones share the
 /// same coordinator.
@@ -297,7 +298,7 @@ impl CoordinatorBuilder {
     /// If the ensemble cannot be used, or does not respond in time.
     pub async fn start(self) -> Result<Coordinator, Error> {
         let subtree = znode_acls::ProtectedSubtree {
-            members: format!("{}/live", self.root),
+            members: format!("{}/{LIVE}", self.root),
             process_name: |_, label| String::from_utf8_lossy(label).into_owned(),
             root: self.root,
             children: &[],

@@ -16,6 +16,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
+use tx_layout::{LEASES, OUTCOMES};
 
 /// The schedule on which a process checks for expired outcomes.
 #[derive(Debug, Default)]
@@ -52,7 +53,7 @@ impl CoordinatorState {
         }
         expiry.last = Some(Instant::now());
         let now = store.sync_by_write(client).await?;
-        let epochs = numeric_children(client, &format!("{}/outcomes", store.root)).await?;
+        let epochs = numeric_children(client, &format!("{}/{OUTCOMES}", store.root)).await?;
         let living = store.live_process_labels(client).await?;
         expiry
             .ended
@@ -109,7 +110,7 @@ impl CoordinatorState {
 impl CommitStore {
     /// `with_outcomes` is sorted, and has the epochs whose outcomes are retained, live or not.
     async fn delete_old_traces(&self, client: &Client, with_outcomes: &[u64]) -> Result<(), Error> {
-        let traced = numeric_children(client, &format!("{}/leases", self.root)).await?;
+        let traced = numeric_children(client, &format!("{}/{LEASES}", self.root)).await?;
         let next_epoch = self.next_epoch(client).await?;
         for epoch in traced {
             if may_delete_trace(epoch, next_epoch) && with_outcomes.binary_search(&epoch).is_err() {

@@ -1,15 +1,16 @@
 //! Notices that the ensemble has gone back to an earlier state, as after a copy of an older disk,
 //! and then does what `quorate recover` does: it lists the lost epochs, and suspends all sagas.
-//! `continuity` has the rules.
+//! `continuity` recognizes the loss, and [`tx_layout`] says what must follow it.
 
 use crate::commit_store::{AT_ONCE, CommitStore, create_if_missing, invalid_znode_error};
-use crate::continuity::{Continuity, LeaseClaim, LeaseTrace, LostEpochs};
+use crate::continuity::{Continuity, LeaseClaim, LeaseTrace};
 use crate::coordinator::Coordinator;
 use crate::outcomes::numeric_children;
 use crate::{Error, SweepReport};
 use quorate_client::subtree::all_children;
 use quorate_client::{Client, Error as Refusal, Transaction, ZnodeMode, if_there};
 use std::collections::BTreeSet;
+use tx_layout::{LEASES, LOG, LOST, LostEpochs, SagaKind, SagaPlace};
 
 impl Coordinator {
     /// Looks for prepared branches which show that the ensemble has gone back to an earlier state.
@@ -26,11 +27,11 @@ impl Coordinator {
 
 impl CommitStore {
     pub(crate) fn trace_path(&self, epoch: u64) -> String {
-        format!("{}/leases/{epoch}", self.root)
+        format!("{}/{LEASES}/{epoch}", self.root)
     }
 
     fn lost_path(&self) -> String {
-        format!("{}/lost", self.root)
+        format!("{}/{LOST}", self.root)
     }
 
     pub(crate) async fn lost_epochs(&self, client: &Client) -> Result<LostEpochs, Refusal> {
@@ -119,11 +120,10 @@ impl CommitStore {
         mut lost: LostEpochs,
         version: i32,
     ) -> Result<(), Refusal> {
-        for kind in SAGA_KINDS {
+        for kind in SagaKind::ALL {
             self.suspend_sagas(client, kind, version).await?;
         }
-        // A sweep deletes the directory of an epoch only after it has seen the end of its session.
-        let mut unsettled = numeric_children(client, &format!("{}/log", self.root)).await?;
+        let mut unsettled = numeric_children(client, &format!("{}/{LOG}", self.root)).await?;
         unsettled.extend(contradicted);
         for epoch in &unsettled {
             lost.insert(*epoch);
@@ -146,11 +146,11 @@ impl CommitStore {
     async fn suspend_sagas(
         &self,
         client: &Client,
-        kind: &str,
+        kind: SagaKind,
         version: i32,
     ) -> Result<(), Refusal> {
-        let open = format!("{}/{kind}/open", self.root);
-        let suspended = format!("{}/{kind}/suspended", self.root);
+        let open = format!("{}/{}", self.root, kind.place_path(SagaPlace::Open));
+        let suspended = format!("{}/{}", self.root, kind.place_path(SagaPlace::Suspended));
         let mut names = if_there(all_children(client, &open).await)?.unwrap_or_default();
         if !names.is_empty() {
             create_if_missing(client, &suspended, "").await?;
@@ -182,6 +182,3 @@ impl CommitStore {
         Ok(())
     }
 }
-
-/// The parents below which transaction servers store sagas, messages and DTM's transactions.
-const SAGA_KINDS: [&str; 3] = ["sagas", "messages", "dtm"];

@@ -11,6 +11,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
+use tx_layout::{FENCE, LEASES, LIVE, LOG, OUTCOMES, REPORTS};
 use znode_acls::ProtectedSubtree;
 
 /// A registration in the ensemble, which grants the right to record commits while its session is
@@ -118,7 +119,7 @@ impl CoordinatorLease {
         create_if_missing(&client, root, &Domain::random().map_err(no_entropy)?.to_string())
             .await?;
         subtree.prepare_session(&client).await?;
-        for parent in ["live", "leases", "log", "outcomes", "reports", "fence"] {
+        for parent in [LIVE, LEASES, LOG, OUTCOMES, REPORTS, FENCE] {
             create_if_missing(&client, &format!("{root}/{parent}"), "").await?;
         }
         let (domain, _) = client.get(root).await?;
@@ -131,7 +132,7 @@ impl CoordinatorLease {
             store.check_claims(&client, [claim]).await?;
         }
         let (znode_path, epoch) = register(store, &client).await?;
-        create_if_missing(&client, &format!("{root}/log/{epoch}"), "").await?;
+        create_if_missing(&client, &format!("{root}/{LOG}/{epoch}"), "").await?;
         let first_number = getrandom::u64().map_err(no_entropy)? % FIRST_MAX
             / FIRST_NUMBER_MULTIPLE
             * FIRST_NUMBER_MULTIPLE
@@ -162,7 +163,7 @@ impl CoordinatorLease {
 /// Creates the ephemeral znode with an epoch that no branch is known to have. Returns its path and
 /// the epoch.
 async fn register(store: &CommitStore, client: &Client) -> Result<(String, u64), Refusal> {
-    let prefix = format!("{}/live/c-", store.root);
+    let prefix = format!("{}/{LIVE}/c-", store.root);
     loop {
         let create = client.create(&prefix, store.label.clone());
         let path = create.mode(ZnodeMode::EphemeralSequential).await?.path;

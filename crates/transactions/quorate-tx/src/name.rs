@@ -9,6 +9,7 @@ use crate::continuity::LeaseClaim;
 use atomic_commit::manager::BranchIndex;
 use atomic_commit::sweep::GlobalTransactionId;
 use std::fmt;
+use tx_layout::{DOMAIN_ALPHABET, DOMAIN_LENGTH};
 
 /// The name of one branch in its database.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -27,17 +28,15 @@ pub struct BranchName {
 
 /// The namespace of an ensemble's transactions: eight random letters and digits.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Domain([u8; Domain::LENGTH]);
+pub struct Domain([u8; DOMAIN_LENGTH]);
 
 impl Domain {
-    const LENGTH: usize = 8;
-
     /// Generates a random domain.
     ///
     /// # Errors
     /// If the operating system provides no random numbers.
     pub fn random() -> Result<Domain, getrandom::Error> {
-        let mut bytes = [0; Domain::LENGTH];
+        let mut bytes = [0; DOMAIN_LENGTH];
         getrandom::fill(&mut bytes)?;
         Ok(Domain(bytes.map(|byte| DOMAIN_ALPHABET[usize::from(byte) % DOMAIN_ALPHABET.len()])))
     }
@@ -45,7 +44,7 @@ impl Domain {
     /// Parses the output of [`fmt::Display`].
     #[must_use]
     pub fn parse(text: &str) -> Option<Domain> {
-        let bytes: [u8; Domain::LENGTH] = text.as_bytes().try_into().ok()?;
+        let bytes: [u8; DOMAIN_LENGTH] = text.as_bytes().try_into().ok()?;
         bytes.iter().all(|byte| DOMAIN_ALPHABET.contains(byte)).then_some(Domain(bytes))
     }
 }
@@ -137,8 +136,6 @@ pub(crate) fn parse_number(text: &str) -> Option<u64> {
 const PREFIX: &str = "quorate/";
 /// The `holder` of heartbeat 0. It lies above the connection ids of earlier releases.
 const FIRST_HEARTBEAT: u32 = 4_000_000_000;
-/// Five bits per character. Letters and digits that look alike are omitted.
-const DOMAIN_ALPHABET: &[u8; 32] = b"abcdefghijkmnpqrstuvwxyz23456789";
 
 #[cfg(test)]
 mod tests {

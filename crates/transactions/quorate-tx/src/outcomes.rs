@@ -8,6 +8,7 @@ use atomic_commit::Outcome;
 use atomic_commit::sweep::GlobalTransactionId;
 use quorate_client::{Client, Error as Refusal, Transaction, ZnodeMode, if_there};
 use std::sync::atomic::Ordering;
+use tx_layout::OUTCOMES;
 
 /// The status of a transaction, which any process can read from the ensemble.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -103,7 +104,7 @@ impl Coordinator {
 
 impl CommitStore {
     pub(crate) fn outcomes_path(&self, epoch: u64) -> String {
-        format!("{}/outcomes/{epoch}", self.root)
+        format!("{}/{OUTCOMES}/{epoch}", self.root)
     }
 
     pub(crate) fn block_path(&self, id: GlobalTransactionId) -> String {

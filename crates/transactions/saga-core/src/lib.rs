@@ -40,7 +40,7 @@ mod tests;
 
 pub use demand::{CallDemand, SagaDemand, ServiceName};
 pub use driver::{CallOutcome, SagaCommand, SagaDriver};
-pub use name::{SagaKind, SagaName, checksum};
+pub use name::{SagaName, checksum};
 pub use record::{Plan, Refusal, SagaRecord, StuckStepAction};
 pub use restored::RestoredDecision;
 pub use saga::{Hold, Saga, SagaPhase, SagaProgress, SagaRules, StepCall};
@@ -53,6 +53,7 @@ pub use step::{
     STEP_SECONDS_MAX, StepAction, StepFailure, StepHeaderValue, StepHeaders, StepRequest, TccStep,
     truncate_error, without_query,
 };
+pub use tx_layout::SagaKind;
 
 /// The most steps that a saga may be submitted with. Each successful try rewrites its record.
 pub const STEPS_MAX: usize = 100;

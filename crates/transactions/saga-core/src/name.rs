@@ -1,31 +1,7 @@
-//! The kinds of sagas, and the names under which they are stored.
+//! The names under which sagas are stored, and their ids.
 
 use sha2::{Digest, Sha256};
-
-/// Each kind has its own keys and its own parent znode. Release 1.0 knows only the first, so it
-/// never acts on the others.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum SagaKind {
-    /// It runs as soon as it is submitted.
-    Submitted,
-    /// It runs if its sender commits.
-    Message,
-    /// A transaction of DTM's protocol.
-    Dtm,
-}
-
-impl SagaKind {
-    /// All kinds, in their order.
-    pub const ALL: [SagaKind; 3] = [SagaKind::Submitted, SagaKind::Message, SagaKind::Dtm];
-
-    const fn id_prefix(self) -> &'static str {
-        match self {
-            SagaKind::Submitted => "saga",
-            SagaKind::Message => "msg",
-            SagaKind::Dtm => "dtm",
-        }
-    }
-}
+use tx_layout::SagaKind;
 
 /// What identifies a saga in the store.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,7 +23,7 @@ impl SagaName {
     #[must_use]
     pub fn of_id(id: &str) -> Option<SagaName> {
         let (prefix, rest) = id.split_once('-')?;
-        let kind = SagaKind::ALL.into_iter().find(|kind| kind.id_prefix() == prefix)?;
+        let kind = SagaKind::ALL.into_iter().find(|kind| id_prefix(*kind) == prefix)?;
         SagaName::of_hash(kind, rest.split_once('-')?.0)
     }
 
@@ -61,7 +37,7 @@ impl SagaName {
     /// An id with this name. The suffix tells apart the sagas that have had it.
     #[must_use]
     pub fn id(&self, suffix: &str) -> String {
-        format!("{}-{}-{suffix}", self.kind.id_prefix(), self.hash)
+        format!("{}-{}-{suffix}", id_prefix(self.kind), self.hash)
     }
 }
 
@@ -69,6 +45,14 @@ impl SagaName {
 #[must_use]
 pub fn checksum(steps: &[crate::TccStep]) -> String {
     hex::encode(&Sha256::digest(serde_json::to_vec(steps).expect("all keys are texts"))[..4])
+}
+
+const fn id_prefix(kind: SagaKind) -> &'static str {
+    match kind {
+        SagaKind::Submitted => "saga",
+        SagaKind::Message => "msg",
+        SagaKind::Dtm => "dtm",
+    }
 }
 
 const HASH_BYTES: usize = 16;

@@ -35,7 +35,7 @@ mod source;
 mod target;
 #[cfg(test)]
 mod tests;
-mod transactions;
+pub mod transactions;
 
 pub use history::PointInTimeReader;
 pub use marker::EngineDirs;

@@ -18,7 +18,9 @@ mod step;
 mod tests;
 
 pub use batch::{batch_len, request_size};
-pub use plan::{PlannerInstruction, ReconcilePlanner, UnrestorableNodes, counter_raise_steps};
+pub use plan::{
+    IsProtected, PlannerInstruction, ReconcilePlanner, UnrestorableNodes, counter_raise_steps,
+};
 pub use removals::{DeletePlanner, RemovalDecision};
 pub use step::{
     CurrentNode, DesiredNode, EphemeralConflict, NodeReconcileOps, ReconcileOp, diff_node,

@@ -1,6 +1,7 @@
 //! Plans how a running ensemble gets back the keys and the unfinished sagas of a root that it has lost.
 
 use crate::backup::live::NodesByPath;
+use node::migration::transactions::kept_by_restore;
 use quorate_client::{Acl, Bytes};
 use std::hash::{BuildHasher, RandomState};
 use tree::Tree;
@@ -17,9 +18,8 @@ pub(super) fn lost_root_steps(
 ) -> (Vec<ReconcileOp>, usize) {
     let domain = backup.find(root).and_then(|node| backup.data(node));
     let (mut steps, mut count) = (Vec::new(), 0);
-    let mut sources = backup.suspended_sagas(root).sources;
-    sources.extend(backup.idempotency_keys(root).into_iter().map(|path| (path.clone(), path)));
-    if sources.is_empty() {
+    let kept = kept_by_restore(backup, root);
+    if kept.is_empty() {
         return (steps, count);
     }
     match present.get(destination) {
@@ -27,21 +27,20 @@ pub(super) fn lost_root_steps(
         Some(node) if node.data.as_deref() == domain => return (steps, count),
         Some(_) => {}
         None => {
-            let domain = tree::transaction_domain(RandomState::new().hash_one(destination));
+            let domain = tx_layout::domain_from_seed(RandomState::new().hash_one(destination));
             steps.push(create(destination.to_owned(), Some(&domain), acl_of(backup, root)));
         }
     }
-    for (path, source) in sources {
-        let is_present = |path: &str| present.contains_key(&format!("{destination}{path}"));
-        let is_saga = path.contains("/suspended/");
-        // An operator may have resumed it after an earlier restore.
-        if is_present(&path) || is_saga && is_present(&path.replacen("/suspended/", "/open/", 1)) {
+    let is_present = |path: &str| present.contains_key(&format!("{destination}/{path}"));
+    for (path, znode) in kept {
+        // An operator may have resumed a saga after an earlier restore.
+        if is_present(&path) || znode.open_path.as_deref().is_some_and(is_present) {
             continue;
         }
-        let source = format!("{root}{source}");
+        let source = format!("{root}/{}", znode.source);
         let data = backup.find(&source).and_then(|node| backup.data(node));
-        steps.push(create(format!("{destination}{path}"), data, acl_of(backup, &source)));
-        count += usize::from(is_saga);
+        steps.push(create(format!("{destination}/{path}"), data, acl_of(backup, &source)));
+        count += usize::from(znode.is_saga());
     }
     (steps, count)
 }

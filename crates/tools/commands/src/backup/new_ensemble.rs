@@ -3,6 +3,7 @@
 use crate::backup::snapshot::{TreeSnapshot, node_count};
 use base::WallTime;
 use jiff::Timestamp;
+use node::migration::transactions::transaction_roots;
 use node::migration::{RestoreEpochError, RestoreEpochRule, RestoreOrigin};
 use std::time::Duration;
 use tree::Tree;
@@ -32,7 +33,7 @@ impl InitialState {
         let mut text =
             format!("{zxid} {} {} {}", tree.digest(), tree.node_count(), self.keeps_transactions);
         // A member that still runs 1.2 would drop the keys, so it must not accept this token.
-        if !self.keeps_transactions && !tree.transaction_roots().is_empty() {
+        if !self.keeps_transactions && !transaction_roots(tree).is_empty() {
             text += " with idempotency keys";
         }
         text

@@ -10,6 +10,7 @@ use crate::backup::lost_root::lost_root_steps;
 use crate::backup::snapshot::{TREE_CONFIG, TreeSnapshot};
 use crate::backup::subtree::is_in_subtree;
 use anyhow::{Result, bail, ensure};
+use node::migration::transactions::transaction_roots;
 use quorate_client::{Acl, Bytes, Stat};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -147,13 +148,13 @@ impl RestorePlan {
         way: &PathMapping,
         present: &NodesByPath,
     ) {
-        let roots = transaction_roots(snapshot, way, present);
+        let roots = roots_to_skip(snapshot, way, present);
         for root in &roots {
             self.steps.retain(|step| !affects_subtree(step, root));
             self.counters.retain(|counter| !is_in_subtree(&counter.parent, root));
         }
         self.skipped_roots = roots;
-        for root in snapshot.tree.transaction_roots() {
+        for root in transaction_roots(&snapshot.tree) {
             let Some(destination) = way.destination_of(&root) else { continue };
             let (steps, count) = lost_root_steps(&snapshot.tree, &root, &destination, present);
             // After the ancestors, and before any ACL that could forbid these steps.
@@ -191,7 +192,7 @@ fn is_deletion(step: &ReconcileOp) -> bool {
 }
 
 /// The paths in the ensemble that are roots of distributed transactions, now or in the backup.
-fn transaction_roots(
+fn roots_to_skip(
     snapshot: &TreeSnapshot,
     way: &PathMapping,
     present: &NodesByPath,
@@ -199,11 +200,11 @@ fn transaction_roots(
     let mut roots = BTreeSet::new();
     for (path, node) in present {
         let has_child = |name: &str| present.contains_key(&format!("{path}/{name}"));
-        if tree::is_transaction_root(node.data.as_deref().unwrap_or_default(), has_child) {
+        if tx_layout::is_root(node.data.as_deref().unwrap_or_default(), has_child) {
             roots.insert(path.clone());
         }
     }
-    for root in snapshot.tree.transaction_roots() {
+    for root in transaction_roots(&snapshot.tree) {
         roots.extend(way.destination_of(&root));
     }
     roots

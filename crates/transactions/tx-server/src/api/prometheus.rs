@@ -2,7 +2,6 @@
 
 use crate::clock::now_ms;
 use crate::operator::stuck_steps::list_transaction_steps;
-use crate::sagas::store::SagaPlace;
 use crate::{Requests, TransactionService};
 use quorate_tx::{Error, InDoubtReport, TransactionCounters};
 use saga_core::Scheduler;
@@ -11,6 +10,7 @@ use std::fmt::Write;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::timeout;
+use tx_layout::SagaPlace;
 
 /// Renders the counters of this process, and the branches that are currently prepared in the
 /// databases. The databases are queried on every scrape. A database that fails is omitted, and all

@@ -4,11 +4,11 @@
 use crate::clock::now_ms;
 use crate::sagas::reading::SagaContent;
 use crate::sagas::requests::parse_saga_id;
-use crate::sagas::store::SagaPlace;
 use crate::{ApiError, ManualResolution, SagaRunner, State, Summary};
 use quorate_tx::Outcome;
 use saga_core::RestoredDecision;
 use std::sync::Arc;
+use tx_layout::SagaPlace;
 
 impl SagaRunner {
     /// Ends the suspension of a saga. Unless it is discarded, the servers then take it over.

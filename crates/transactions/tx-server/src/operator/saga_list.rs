@@ -3,7 +3,6 @@
 use crate::calls::manual::ManualRequest;
 use crate::clock::now_ms;
 use crate::sagas::reading::{READS_AT_ONCE, SagaContent, SagaReading};
-use crate::sagas::store::SagaPlace;
 use crate::steps::stored::StoredSteps;
 use crate::{InDoubtState, Requests, SagaRunner, StuckStep, Summary};
 use quorate_client::Client;
@@ -12,6 +11,7 @@ use saga_core::{
     RestoredDecision, Saga, SagaName, StepAction, StepFailure, TccStep, without_query,
 };
 use serde::Serialize;
+use tx_layout::SagaPlace;
 
 /// Which sagas a list has.
 #[derive(Clone, Debug)]

@@ -1,9 +1,10 @@
 //! Reads unfinished sagas together with their claims, many at a time.
 
-use crate::sagas::store::{SagaPlace, SagaStore};
+use crate::sagas::store::SagaStore;
 use crate::steps::stored::StoredSteps;
 use quorate_client::{Client, Error, Stat, if_there};
 use saga_core::SagaName;
+use tx_layout::SagaPlace;
 
 /// What the ensemble has under one name.
 pub(crate) struct SagaReading {

@@ -6,7 +6,7 @@
 use crate::ApiError;
 use crate::calls::policy::check_storable;
 use crate::clock::{millis, now_ms};
-use crate::sagas::store::{SagaPlace, WriteNotice};
+use crate::sagas::store::WriteNotice;
 use crate::steps::stored::watch_until;
 use crate::{SagaRunner, State, Summary, parse_name};
 use quorate_client::Error;
@@ -19,6 +19,7 @@ use saga_core::{
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
+use tx_layout::SagaPlace;
 
 /// The commit on which a message depends.
 pub(crate) enum MessageSender {

@@ -11,7 +11,7 @@ use crate::ensemble::current_client;
 use crate::operator::activity::Activity;
 use crate::sagas::reading::{Claim, READS_AT_ONCE, SagaContent, SagaReading};
 use crate::sagas::scan::scan_periodically;
-use crate::sagas::store::{SagaPlace, SagaStore};
+use crate::sagas::store::SagaStore;
 use crate::sagas::task::SagaTask;
 use crate::steps::stored::StoredSteps;
 use crate::transactions::service::ServiceLimits;
@@ -22,6 +22,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use tokio::sync::{mpsc, watch};
+use tx_layout::SagaPlace;
 
 /// The sagas of an ensemble, as one process sees them.
 pub struct SagaRunner {

@@ -6,13 +6,13 @@
 
 use crate::SagaRunner;
 use crate::sagas::reading::{Claim, READS_AT_ONCE};
-use crate::sagas::store::SagaPlace;
 use quorate_client::{Client, Error, Stat, if_there};
 use saga_core::{SagaKind, SagaName, Scheduler};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use tx_layout::SagaPlace;
 
 /// What a server remembers between two scans of one session.
 #[derive(Clone, Default)]

@@ -1,14 +1,4 @@
-//! Where the ensemble keeps sagas, messages and DTM's transactions.
-//!
-//! Each kind has a parent `KIND` below the root: `sagas`, `messages` or `dtm`.
-//!
-//! | znode | content |
-//! |---|---|
-//! | `KIND/open` | the NAME that an operator has last changed; its version counts those changes |
-//! | `KIND/open/NAME` | the steps and the progress; NAME is a hash of the key or `gid` |
-//! | `KIND/claims/NAME` | ephemeral: a server is driving the saga; why it cannot save, if so |
-//! | `KIND/suspended/NAME` | a saga whose record may be outdated; releases up to 1.1 never look here |
-//! | `KIND/ended/XX/HASH` | the id and the outcome, kept like an idempotency key |
+//! Reads and writes sagas, messages and DTM's transactions. [`tx_layout`] describes their znodes.
 //!
 //! Claims only avoid duplicate calls. Every write checks the version of the open saga, which makes
 //! sagas safe without them.
@@ -22,6 +12,7 @@ use quorate_client::{Client, Error, Transaction, ZnodeMode, if_there};
 use quorate_tx::CoordinatorSession;
 use saga_core::{Saga, SagaKind, SagaName, SagaRecord};
 use std::time::Duration;
+use tx_layout::SagaPlace;
 
 #[derive(Debug)]
 pub(crate) struct SagaStore {
@@ -31,20 +22,12 @@ pub(crate) struct SagaStore {
     pub(crate) open_max: usize,
 }
 
-/// A parent of znodes that are named like sagas.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum SagaPlace {
-    Open,
-    Claims,
-    Suspended,
-}
-
 /// How the servers learn of a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum WriteNotice {
     /// This server claims the saga, unless another one has, which then watches it.
     Claim,
-    /// An operator's command names the saga in `KIND/open`, because no server watches the backlog.
+    /// An operator's command names the saga in its parent, because no server watches the backlog.
     Signal,
     /// The saga waits for its caller, so the next listing is soon enough.
     None,
@@ -58,19 +41,13 @@ pub(crate) struct VersionedRecord {
 
 impl SagaStore {
     pub(crate) fn new(session: &CoordinatorSession, limits: ServiceLimits) -> SagaStore {
-        let ended = SagaKind::ALL.map(|kind| {
-            IdempotencyKeyStore::new(session.clone(), format!("{}/ended", directory(kind)), limits)
-        });
+        let ended = SagaKind::ALL
+            .map(|kind| IdempotencyKeyStore::new(session.clone(), kind.ended_path(), limits));
         SagaStore { root: session.root().to_owned(), ended, open_max: limits.sagas_max }
     }
 
     pub(crate) fn parent_path(&self, kind: SagaKind, place: SagaPlace) -> String {
-        let child = match place {
-            SagaPlace::Open => "open",
-            SagaPlace::Claims => "claims",
-            SagaPlace::Suspended => "suspended",
-        };
-        format!("{}/{}/{child}", self.root, directory(kind))
+        format!("{}/{}", self.root, kind.place_path(place))
     }
 
     pub(crate) fn path(&self, name: &SagaName, place: SagaPlace) -> String {
@@ -283,13 +260,5 @@ async fn write_if_unchanged(
             Ok(false)
         }
         result => result.map(|_| true),
-    }
-}
-
-const fn directory(kind: SagaKind) -> &'static str {
-    match kind {
-        SagaKind::Submitted => "sagas",
-        SagaKind::Message => "messages",
-        SagaKind::Dtm => "dtm",
     }
 }

@@ -4,7 +4,6 @@ use crate::calls::turns::{CallTurn, KeptDriver};
 use crate::clock::now_ms;
 use crate::ensemble::is_refusal;
 use crate::sagas::reading::{Claim, SagaContent, SagaReading};
-use crate::sagas::store::SagaPlace;
 use crate::steps::drive::{Drive, DriveEvent};
 use crate::steps::stored::StoredSteps;
 use crate::{SagaRunner, State, Summary};
@@ -14,6 +13,7 @@ use saga_core::SagaName;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
+use tx_layout::SagaPlace;
 
 pub(super) struct SagaTask {
     runner: Arc<SagaRunner>,

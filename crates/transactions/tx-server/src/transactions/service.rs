@@ -109,7 +109,8 @@ impl TransactionService {
     ) -> Arc<TransactionService> {
         let ServiceLimits { open_max, allows_resolve, .. } = limits;
         coordinator.add(&resource);
-        let keys = IdempotencyKeyStore::new(coordinator.session(), "keys".to_owned(), limits);
+        let keys =
+            IdempotencyKeyStore::new(coordinator.session(), tx_layout::KEYS.to_owned(), limits);
         let caller = resource.caller().clone();
         let sagas = SagaRunner::new(coordinator.clone(), caller.clone(), limits);
         sagas.begin_driving();

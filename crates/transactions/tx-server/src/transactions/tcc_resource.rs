@@ -19,6 +19,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
+use tx_layout::CALLS;
 
 /// All services, as one resource: a transaction has a single branch for all the services that it
 /// calls.
@@ -177,7 +178,7 @@ impl TccResource {
     }
 
     fn parent_path(&self) -> String {
-        format!("{}/calls", self.shared.session.root())
+        format!("{}/{CALLS}", self.shared.session.root())
     }
 
     /// The branches that have steps in the ensemble.

@@ -7,7 +7,7 @@
 
 use super::marker::has_data;
 use super::source::{LastLogPosition, MigrationSourceData, ReadStrictness};
-use super::transactions::mark_lost_writes;
+use super::transactions::{mark_lost_writes, transaction_roots};
 use super::{DataSummary, EngineDirs, EngineMigration, MigrateError, SurvivorLogPosition, target};
 use crate::engines::membership_in_tree;
 use crate::offline_engine_log;
@@ -74,7 +74,7 @@ impl SurvivorData {
     /// The roots of distributed transactions, whose latest commit records may be lost.
     #[must_use]
     pub fn transaction_roots(&self) -> Vec<String> {
-        self.source.tree.transaction_roots()
+        transaction_roots(&self.source.tree)
     }
 
     /// Whether an earlier call was interrupted, and has changed the data already.

@@ -1,13 +1,45 @@
-//! What a restore and a recovery do to the znodes of distributed transactions.
-//!
-//! Both may lose writes, so afterwards a missing commit record proves no abort, and a saga may have
-//! gone further than its record. The layout is that of the crates `quorate-tx` and `tx-server`.
+//! Finds the znodes of distributed transactions in a tree, and applies to them what a restore or a
+//! recovery must do. [`tx_layout`] has their names and those rules.
 
 use super::RestoreOrigin;
 use base::{WallTime, Zxid};
 use jute::{Encode, Reader, put_int};
-use tree::{SuspendedSagas, Tree};
+use tree::{NodeHandle, Tree};
+use tx_layout::{FENCE, KeptZnodes, LIVE, LOG, LOST, LostEpochs};
 use wire::{Acl, CreateKind, CreateTxn, EncodedAclList, Txn, TxnHeader, TxnRecord};
+
+/// The paths of all roots of transactions. The call visits every znode.
+#[must_use]
+pub fn transaction_roots(tree: &Tree) -> Vec<String> {
+    let (mut walk, mut roots) = (tree.begin_stats_walk(), Vec::new());
+    while tree.walk_next(&mut walk, usize::MAX, &mut |node| {
+        if let Some((parent, FENCE)) = node.path.rsplit_once('/')
+            && tree.find(parent).is_some_and(|node| is_root(tree, node))
+        {
+            roots.push(parent.to_owned());
+        }
+    }) {}
+    roots
+}
+
+/// Whether the path is a root of transactions, or below one. Its znode need not exist.
+#[must_use]
+pub fn holds_transactions(tree: &Tree, path: &str) -> bool {
+    let mut names = path.split('/').skip(1);
+    std::iter::successors(tree.find("/"), |node| tree.child(*node, names.next()?))
+        .any(|node| is_root(tree, node))
+}
+
+/// What a restore keeps of this root.
+#[must_use]
+pub fn kept_by_restore(tree: &Tree, root: &str) -> KeptZnodes {
+    tx_layout::kept_by_restore(|path| children(tree, &format!("{root}/{path}")))
+}
+
+fn is_root(tree: &Tree, node: NodeHandle) -> bool {
+    let has_child = |name: &str| tree.child(node, name).is_some();
+    tx_layout::is_root(tree.data(node).unwrap_or_default(), has_child)
+}
 
 impl RestoreOrigin {
     /// Drops the outcomes of distributed transactions, and gives each of their roots a new domain.
@@ -17,22 +49,21 @@ impl RestoreOrigin {
     pub fn reset_transactions(&self, tree: &mut Tree) -> Vec<(String, usize)> {
         let mut editor = TreeEditor { tree, zxid: self.first_zxid(), time: self.time };
         let mut roots = Vec::new();
-        for root in editor.tree.transaction_roots() {
+        for root in transaction_roots(editor.tree) {
             // Each root gets another domain, and each member gives it the same one.
             let mut seed = self.identity;
             for byte in editor.data(&root) {
                 seed = seed.rotate_left(8) ^ u64::from(byte);
             }
-            let sagas = editor.suspend_sagas(&root);
-            let keys = editor.tree.idempotency_keys(&root);
+            let kept = kept_by_restore(editor.tree, &root);
+            editor.move_into_place(&root, &kept);
             for path in descendants(editor.tree, &root).into_iter().rev() {
-                let below_root = &path[root.len()..];
-                if !sagas.sources.contains_key(below_root) && !keys.contains(below_root) {
+                if !kept.contains_key(&path[root.len() + 1..]) {
                     editor.delete(&path);
                 }
             }
-            editor.set(&root, &tree::transaction_domain(seed));
-            roots.push((root, sagas.count));
+            editor.set(&root, &tx_layout::domain_from_seed(seed));
+            roots.push((root, kept.values().filter(|znode| znode.is_saga()).count()));
         }
         roots
     }
@@ -42,8 +73,10 @@ impl RestoreOrigin {
 /// Sweeps leave their unrecorded branches to an operator. Keys, outcomes and calls all stay.
 pub(super) fn mark_lost_writes(tree: &mut Tree, zxid: Zxid, time: WallTime) {
     let mut editor = TreeEditor { tree, zxid, time };
-    for root in editor.tree.transaction_roots() {
-        editor.suspend_sagas(&root);
+    for root in transaction_roots(editor.tree) {
+        let sagas =
+            tx_layout::suspended_sagas(|path| children(editor.tree, &format!("{root}/{path}")));
+        editor.move_into_place(&root, &sagas);
         editor.list_lost_epochs(&root);
     }
 }
@@ -56,37 +89,41 @@ struct TreeEditor<'a> {
 }
 
 impl TreeEditor<'_> {
-    fn suspend_sagas(&mut self, root: &str) -> SuspendedSagas {
-        let sagas = self.tree.suspended_sagas(root);
-        for (path, source) in &sagas.sources {
-            let (path, source) = (format!("{root}{path}"), format!("{root}{source}"));
+    /// Creates the znodes that are missing, and deletes the open sagas that they replace.
+    fn move_into_place(&mut self, root: &str, znodes: &KeptZnodes) {
+        for (path, znode) in znodes {
+            let (path, source) = (format!("{root}/{path}"), format!("{root}/{}", znode.source));
             if self.tree.find(&path).is_none() {
                 self.create(&path, &self.data(&source), &source, NEXT_CVERSION);
             }
         }
-        for source in sagas.sources.values().filter(|source| source.contains("/open/")) {
-            self.delete(&format!("{root}{source}"));
+        for znode in znodes.values() {
+            if znode.open_path.as_ref() == Some(&znode.source) {
+                self.delete(&format!("{root}/{}", znode.source));
+            }
         }
-        sagas
     }
 
     fn list_lost_epochs(&mut self, root: &str) {
-        let (live, lost) = (format!("{root}/live"), format!("{root}/lost"));
+        let (live, lost) = (format!("{root}/{LIVE}"), format!("{root}/{LOST}"));
         let stat = self.tree.stat(self.tree.find(&live).expect("every root has it"));
-        // `cversion` counts both creations and deletions, and an epoch is a number of creations.
-        let next_epoch = i32::midpoint(stat.cversion, stat.num_children);
-        let first_safe = next_epoch.saturating_add(COORDINATOR_EPOCHS_SKIPPED);
+        let next_epoch = tx_layout::next_epoch(stat.cversion, stat.num_children);
+        let first_safe = tx_layout::first_epoch_after_recovery(next_epoch);
+        // Only the creation of a child can raise the counter from which epochs come.
         let placeholder = format!("{live}/skipped");
-        self.create(&placeholder, b"", &live, first_safe);
+        self.create(
+            &placeholder,
+            b"",
+            &live,
+            i32::try_from(first_safe).expect("it fits the counter"),
+        );
         self.delete(&placeholder);
 
-        // A sweep deletes the directory of an epoch only after it has seen the end of its session.
-        let log = self.tree.find(&format!("{root}/log")).expect("every root has it");
+        let log = children(self.tree, &format!("{root}/{LOG}"));
+        let added =
+            LostEpochs::of_recovery(log.iter().filter_map(|name| name.parse().ok()), next_epoch);
         let mut text = self.data(&lost);
-        for epoch in self.tree.children(log).filter_map(|name| name.parse::<i32>().ok()) {
-            text.extend(format!(" {epoch}..{}", epoch.saturating_add(1)).bytes());
-        }
-        text.extend(format!(" {next_epoch}..{first_safe}").bytes());
+        text.extend(added.to_string().bytes());
         if self.tree.find(&lost).is_some() {
             self.set(&lost, &text);
         } else {
@@ -133,12 +170,17 @@ impl TreeEditor<'_> {
     }
 }
 
+/// None if the znode does not exist.
+fn children(tree: &Tree, path: &str) -> Vec<String> {
+    let names = tree.find(path).into_iter().flat_map(|node| tree.children(node));
+    names.map(str::to_owned).collect()
+}
+
 /// The paths below `top`, parents first.
 fn descendants(tree: &Tree, top: &str) -> Vec<String> {
     let (mut paths, mut next) = (vec![top.to_owned()], 0);
     while let Some(parent) = paths.get(next).cloned() {
-        let children = tree.find(&parent).into_iter().flat_map(|node| tree.children(node));
-        paths.extend(children.map(|name| format!("{parent}/{name}")));
+        paths.extend(children(tree, &parent).iter().map(|name| format!("{parent}/{name}")));
         next += 1;
     }
     paths.split_off(1)
@@ -146,5 +188,3 @@ fn descendants(tree: &Tree, top: &str) -> Vec<String> {
 
 /// As a `parent_cversion`, this counts one more child.
 const NEXT_CVERSION: i32 = -1;
-/// More coordinators than can have registered in the lost writes. No new one gets their epochs.
-const COORDINATOR_EPOCHS_SKIPPED: i32 = 1_000_000;

@@ -8,7 +8,7 @@
 //! 4. Quotas are restored last, so that they cannot cause the earlier steps to be rejected.
 //!
 //! The data that servers maintain themselves is left unchanged: the ensemble's membership, and
-//! quota usage. So are the outcomes of distributed transactions.
+//! quota usage. So are the subtrees that the caller protects.
 
 use crate::quota::{LIMITS_NAME, QUOTA_ROOT, STATS_NAME};
 use crate::reconcile::removals::is_ancestor;
@@ -23,11 +23,16 @@ use wire::{Acl, ZnodeLifetime, parent_and_name};
 #[derive(Debug)]
 pub struct ReconcilePlanner<'a> {
     wanted: &'a Tree,
+    is_protected: IsProtected,
     stage: PlannerStage,
     unrestorable: UnrestorableNodes,
     /// The remaining budget for raising sequence counters.
     raises_left: i32,
 }
+
+/// Whether a path belongs to a subtree of this tree that a plan must leave alone. Its znode need not
+/// exist.
+pub type IsProtected = fn(&Tree, &str) -> bool;
 
 /// What the caller must do next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -70,12 +75,14 @@ struct SequenceCounterLag {
 }
 
 impl<'a> ReconcilePlanner<'a> {
-    /// Begins a plan that makes `live` match `wanted`.
+    /// Begins a plan that makes `live` match `wanted`. It deletes nothing that is protected in
+    /// `live`, and writes nothing that is protected in either tree.
     #[must_use]
-    pub fn new(wanted: &'a Tree, live: &Tree) -> ReconcilePlanner<'a> {
+    pub fn new(wanted: &'a Tree, live: &Tree, is_protected: IsProtected) -> ReconcilePlanner<'a> {
         let stage = PlannerStage::Removing(live.begin_stats_walk(), DeletePlanner::default());
         ReconcilePlanner {
             wanted,
+            is_protected,
             stage,
             unrestorable: UnrestorableNodes::default(),
             raises_left: RAISES_MAX,
@@ -91,12 +98,13 @@ impl<'a> ReconcilePlanner<'a> {
     /// Appends the next steps. Each call visits only a few hundred nodes, so the caller can hold a
     /// lock on `live` for the whole call.
     pub fn next(&mut self, live: &Tree, ops: &mut Vec<ReconcileOp>) -> PlannerInstruction {
-        let wanted = self.wanted;
+        let (wanted, is_protected) = (self.wanted, self.is_protected);
         match &mut self.stage {
             PlannerStage::Removing(traversal, planner) => {
                 let more = live.walk_next(traversal, NODES_MAX, &mut |node| {
                     let path = &*node.path;
-                    planner.visit(path, decide_removal(wanted, live, path), ANY_VERSION, ops);
+                    let decision = decide_removal(wanted, live, path, is_protected);
+                    planner.visit(path, decision, ANY_VERSION, ops);
                 });
                 if more {
                     return PlannerInstruction::Steps;
@@ -111,7 +119,7 @@ impl<'a> ReconcilePlanner<'a> {
             PlannerStage::Filling(traversal, blocked) => {
                 let more = wanted.walk_next(traversal, NODES_MAX, &mut |node| {
                     let path = &*node.path;
-                    if is_skipped(wanted, live, path) || is_ancestor(blocked, path) {
+                    if is_skipped(wanted, live, path, is_protected) || is_ancestor(blocked, path) {
                         return;
                     }
                     match steps_for_path(wanted, live, path) {
@@ -178,10 +186,10 @@ impl<'a> ReconcilePlanner<'a> {
         }
         let (wanted, left, nodes) = (self.wanted, &mut self.raises_left, &mut self.unrestorable);
         let more = wanted.walk_next(traversal, NODES_MAX, &mut |node| {
-            let Some(now) = live.find(&node.path).filter(|_| !is_skipped(wanted, live, &node.path))
-            else {
+            let Some(now) = live.find(&node.path) else { return };
+            if is_skipped(wanted, live, &node.path, self.is_protected) {
                 return;
-            };
+            }
             let by = node.stat.cversion.saturating_sub(live.stat_persisted(now).cversion);
             if by <= 0 || is_ephemeral(live, now) {
                 return;
@@ -200,14 +208,19 @@ impl<'a> ReconcilePlanner<'a> {
     }
 }
 
-fn is_skipped(wanted: &Tree, live: &Tree, path: &str) -> bool {
-    is_server_managed(path) || wanted.holds_transactions(path) || live.holds_transactions(path)
+fn is_skipped(wanted: &Tree, live: &Tree, path: &str, is_protected: IsProtected) -> bool {
+    is_server_managed(path) || is_protected(wanted, path) || is_protected(live, path)
 }
 
 /// Decides whether an existing node is kept or deleted.
-fn decide_removal(wanted: &Tree, live: &Tree, path: &str) -> RemovalDecision {
+fn decide_removal(
+    wanted: &Tree,
+    live: &Tree,
+    path: &str,
+    is_protected: IsProtected,
+) -> RemovalDecision {
     let Some(now) = live.find(path) else { return RemovalDecision::Keep };
-    if is_ephemeral(live, now) || live.holds_transactions(path) {
+    if is_ephemeral(live, now) || is_protected(live, path) {
         return RemovalDecision::Ephemeral;
     }
     if is_server_managed(path) && !is_quota_node(path) {

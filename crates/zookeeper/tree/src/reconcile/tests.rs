@@ -130,7 +130,11 @@ fn seen(tree: &Tree) -> BTreeMap<String, String> {
 
 /// Executes a plan, and returns its number of steps.
 fn reconcile(wanted: &Tree, live: &mut Tree) -> usize {
-    let (mut planner, mut ops, mut count) = (ReconcilePlanner::new(wanted, live), Vec::new(), 0);
+    execute(ReconcilePlanner::new(wanted, live, |_, _| false), live)
+}
+
+fn execute(mut planner: ReconcilePlanner<'_>, live: &mut Tree) -> usize {
+    let (mut ops, mut count) = (Vec::new(), 0);
     loop {
         let action = planner.next(live, &mut ops);
         assert_ne!(action, PlannerInstruction::OtherTree);
@@ -218,10 +222,24 @@ fn delete(path: &str) -> ReconcileOp {
 }
 
 #[test]
+fn protected_subtrees_are_neither_deleted_nor_written() {
+    let (mut wanted, mut live) = (tree(), tree());
+    for path in ["/b", "/b/tx", "/b/tx/old"] {
+        take(&mut wanted, &create(path, ""));
+    }
+    for path in ["/a", "/a/other", "/a/tx", "/a/tx/new"] {
+        take(&mut live, &create(path, ""));
+    }
+    execute(ReconcilePlanner::new(&wanted, &live, |_, path| path.contains("/tx")), &mut live);
+    let exists = ["/a/tx/new", "/b", "/a/other", "/b/tx"].map(|path| live.find(path).is_some());
+    assert_eq!(exists, [true, true, false, false]);
+}
+
+#[test]
 fn rejected_step_is_retried_only_if_still_needed() {
     let (mut wanted, mut live) = (tree(), tree());
     take(&mut wanted, &create("/a", "1"));
-    let planner = ReconcilePlanner::new(&wanted, &live);
+    let planner = ReconcilePlanner::new(&wanted, &live, |_, _| false);
     assert_eq!(planner.retry_steps(&live, &create("/a", "1")), [create("/a", "1")]);
     assert_eq!(planner.retry_steps(&live, &delete("/b")), []);
     take(&mut live, &create("/a", "2"));

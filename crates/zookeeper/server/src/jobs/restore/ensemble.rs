@@ -11,6 +11,7 @@ use super::session::{InternalSession, OperatorIdentity, SessionLost};
 use super::{RestoreError, restore_lock};
 use crate::service::SharedServerState;
 use bytes::Bytes;
+use node::migration::transactions::holds_transactions;
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
@@ -101,7 +102,7 @@ impl<'a> RestorePlanExecutor<'a> {
         session: InternalSession,
         wanted: &'a Tree,
     ) -> RestorePlanExecutor<'a> {
-        let planner = ReconcilePlanner::new(wanted, &state.shared.tree());
+        let planner = ReconcilePlanner::new(wanted, &state.shared.tree(), holds_transactions);
         let (in_flight, refused, rejected_steps) = (VecDeque::new(), Vec::new(), Vec::new());
         RestorePlanExecutor {
             service: state,
