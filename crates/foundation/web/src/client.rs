@@ -153,7 +153,33 @@ impl Client {
     }
 }
 
+/// Why one of our HTTP ports has refused a request, before any route has seen it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum PortRefusal {
+    /// The request lacks a valid token.
+    Token,
+    /// The port does not accept the request's host name or origin. The body says how to allow it.
+    Host,
+}
+
 impl StreamingResponse {
+    /// Tells these refusals from those of the admin server's commands, which respond with JSON.
+    #[must_use]
+    pub fn port_refusal(&self) -> Option<PortRefusal> {
+        let starts_with = |name, start: &[u8]| {
+            self.headers.get(name).is_some_and(|value| value.as_bytes().starts_with(start))
+        };
+        match self.status {
+            StatusCode::UNAUTHORIZED if starts_with(header::WWW_AUTHENTICATE, b"Bearer") => {
+                Some(PortRefusal::Token)
+            }
+            StatusCode::FORBIDDEN if starts_with(header::CONTENT_TYPE, b"text/plain") => {
+                Some(PortRefusal::Host)
+            }
+            _ => None,
+        }
+    }
+
     /// The body as text, truncated at 64 MiB.
     ///
     /// # Errors

@@ -34,7 +34,7 @@ mod tests;
 pub use access::{AccessRules, is_proxied, token_from_headers};
 pub use axum::http;
 pub use body::{BlockingBodyReader, BodyError, StreamingBody, read_body, read_or_discard_body};
-pub use client::{Client, ClientError, StreamingResponse, percent_encode};
+pub use client::{Client, ClientError, PortRefusal, StreamingResponse, percent_encode};
 pub use connection::RequestPeer;
 pub use flags::{ClientFlags, PortSecurityError, PortSecurityFlags};
 pub use listener::{OpenPortError, PortConfig, TlsMode};

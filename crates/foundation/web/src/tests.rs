@@ -1,13 +1,13 @@
 //! Tests of ports with slow, silent, numerous or misbehaving clients.
 
 use crate::{
-    AccessRules, BlockingBodyReader, BodyError, HttpServer, PortConfig, RequestPeer, StreamingBody,
-    TlsMode, TokenFile, read_body, run_blocking,
+    AccessRules, BlockingBodyReader, BodyError, Client, HttpServer, PortConfig, PortRefusal,
+    RequestPeer, StreamingBody, TlsMode, TokenFile, read_body, run_blocking,
 };
 use axum::Router;
 use axum::body::Body;
 use axum::extract::Extension;
-use axum::http::Uri;
+use axum::http::{Request, Uri};
 use axum::routing::{get, post};
 use std::io::{Read, Write};
 use std::net::{Ipv6Addr, SocketAddr, TcpStream};
@@ -111,6 +111,16 @@ fn connections_apply_the_access_rules() {
     assert!(ask(guarded, GET).starts_with("HTTP/1.1 401"));
     let with_token = GET.replace("Host: x", "Host: x\r\nAuthorization: Bearer first");
     assert!(ask(guarded, &with_token).starts_with("HTTP/1.1 200"));
+
+    let refusal = |address: SocketAddr, origin: SocketAddr| {
+        let client = Client::new(&format!("http://{address}"), tls::Options::default(), None);
+        let request = Request::get("/").header("Origin", format!("http://{origin}"));
+        let request = request.body(String::new()).unwrap();
+        client.unwrap().send(request, Duration::from_mins(1)).unwrap().port_refusal()
+    };
+    assert_eq!(refusal(open, open), None);
+    assert_eq!(refusal(open, guarded), Some(PortRefusal::Host));
+    assert_eq!(refusal(guarded, guarded), Some(PortRefusal::Token));
 }
 
 #[test]

@@ -7,6 +7,7 @@ use config::{
     Config, ConfigSources, DirectoryContents, DirectoryInfo, LoadedConfig, START_SCRIPTS,
     ScriptFile, SourceLocation, StartScriptKind, Warning,
 };
+use std::fmt;
 use std::io::ErrorKind;
 use std::path::{Component, Path, PathBuf};
 
@@ -81,7 +82,8 @@ const ADMIN_SERVER_PROPERTY: &str = "zookeeper.admin.enableServer";
 
 /// The configuration of the server with this `zoo.cfg`, for a tool that connects to other members.
 pub(crate) fn load_member_config(file: &Path) -> Result<Config, String> {
-    resolve_member_config(load_with_script_flags(&member_config_file(file)?, None)?)
+    let sources = load_with_script_flags(&member_config_file(file)?, None)?;
+    resolve_member_config(sources).map_err(|error| error.to_string())
 }
 
 /// The `zoo.cfg` that a command means by this path, which may be an agent's configuration.
@@ -93,11 +95,38 @@ pub(crate) fn member_config_file(path: &Path) -> Result<PathBuf, String> {
     Ok(path.to_owned())
 }
 
-pub(crate) fn resolve_member_config(sources: ConfigSources) -> Result<Config, String> {
-    let hint = "\nThis command logs in to the other members: give it the server's JVMFLAGS.";
-    resolve_config(sources.clone())
-        .map(|loaded| loaded.config)
-        .map_err(|text| if resolve_without_secrets(sources).is_ok() { text + hint } else { text })
+pub(crate) fn resolve_member_config(sources: ConfigSources) -> Result<Config, MemberConfigError> {
+    match sources.clone().config_on_disk(&read_file, &classify_directory) {
+        Ok(loaded) => Ok(loaded.config),
+        Err(errors) => {
+            let lacks_only_secrets = resolve_without_secrets(sources).is_ok();
+            Err(MemberConfigError { errors, lacks_only_secrets })
+        }
+    }
+}
+
+/// Why a tool cannot use a member's configuration.
+pub(crate) struct MemberConfigError {
+    errors: config::Errors,
+    lacks_only_secrets: bool,
+}
+
+impl MemberConfigError {
+    pub(crate) fn is_about_my_id(&self) -> bool {
+        self.errors.0.iter().any(|error| matches!(error, config::Error::MyId { .. }))
+    }
+}
+
+impl fmt::Display for MemberConfigError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.errors)?;
+        if self.lacks_only_secrets {
+            f.write_str(
+                "\nThis command logs in to the other members: give it the server's JVMFLAGS.",
+            )?;
+        }
+        Ok(())
+    }
 }
 
 /// The directories and ports of the server with this `zoo.cfg`.

@@ -147,11 +147,11 @@ fn load_config(file: &Path, id: Option<u64>) -> Result<Config, String> {
     if let Some(id) = id {
         sources = sources.my_id(id);
     }
-    config_sources::resolve_member_config(sources).map_err(|text| {
-        if id.is_none() && text.contains("myid") {
-            text + "\n--id N writes a lost myid file"
+    config_sources::resolve_member_config(sources).map_err(|error| {
+        if id.is_none() && error.is_about_my_id() {
+            format!("{error}\n--id N writes a lost myid file")
         } else {
-            text
+            error.to_string()
         }
     })
 }

@@ -217,6 +217,8 @@ async fn sleep_until_deadline(deadline: Option<Instant>) {
     }
 }
 
+/// The text identifies this failure, because programs match on the variants of [`ResourceFailure`],
+/// and a new variant would break them.
 fn abort_error(reason: AbortCause) -> Error {
     if let AbortCause::Database { database, failure: ResourceFailure::Refused(text) } = &reason
         && text == ENDED_EARLY

@@ -66,6 +66,14 @@ pub enum Error {
         /// What the operator can write instead.
         allowed: String,
     },
+    /// The server's id is missing, invalid, or not that of a configured server.
+    #[error("{at}: {wrong} (allowed: the N of this server's server.N, and nothing else)")]
+    MyId {
+        /// The file `myid`, or the command line.
+        at: SourceLocation,
+        /// A description of the error.
+        wrong: String,
+    },
     /// A required key is not set in any source.
     #[error("{at}: {key} is not set (allowed: {allowed})")]
     Missing {
@@ -86,6 +94,7 @@ impl Error {
             Self::Malformed { at: location, .. }
             | Self::BadValue { at: location, .. }
             | Self::Refused { at: location, .. }
+            | Self::MyId { at: location, .. }
             | Self::Missing { at: location, .. } => location,
         }
     }
@@ -119,5 +128,40 @@ pub struct Warning {
 impl fmt::Display for Warning {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: {}", self.at, self.text)
+    }
+}
+
+/// A warning that may become needless, because a JAAS file can refer to any `-D` flag.
+#[derive(Clone, Debug)]
+pub(crate) enum PendingWarning {
+    Certain(Warning),
+    UnknownKey {
+        key: String,
+        warning: Warning,
+    },
+    /// The properties of one source that only a JVM would read. The warning shows no values, because
+    /// they may be secrets.
+    JvmProperties {
+        at: SourceLocation,
+        names: Vec<String>,
+    },
+}
+
+impl PendingWarning {
+    /// What remains of the warning if a JAAS file has used these flags.
+    pub(crate) fn unless_used(self, used: &[String]) -> Option<Warning> {
+        match self {
+            PendingWarning::Certain(warning) => Some(warning),
+            PendingWarning::UnknownKey { key, .. } if used.contains(&key) => None,
+            PendingWarning::UnknownKey { warning, .. } => Some(warning),
+            PendingWarning::JvmProperties { at, mut names } => {
+                names.retain(|name| !used.contains(name));
+                if names.is_empty() {
+                    return None;
+                }
+                let text = format!("no effect, because there is no JVM: -D{}", names.join(" -D"));
+                Some(Warning { at, text })
+            }
+        }
     }
 }

@@ -7,9 +7,7 @@
 //!
 //! [`java_config::split_words`] defines how the text is split into words.
 
-use std::sync::Arc;
-
-use crate::error::{SourceLocation, Warning};
+use crate::error::{PendingWarning, SourceLocation, Warning};
 use crate::keys;
 use crate::settings::RawSetting;
 use crate::sources::ConfigSources;
@@ -49,18 +47,26 @@ pub(crate) struct ParsedJvmFlags {
     pub(crate) entries: Vec<RawSetting>,
     /// All properties, including unknown ones, because a JAAS file may refer to them.
     pub(crate) properties: Vec<(String, String)>,
-    pub(crate) warnings: Vec<Warning>,
+    pub(crate) warnings: Vec<PendingWarning>,
+}
+
+impl ParsedJvmFlags {
+    fn warn(&mut self, at: SourceLocation, text: String) {
+        self.warnings.push(PendingWarning::Certain(Warning { at, text }));
+    }
 }
 
 /// Parses flags. A flag whose text is only partly known is skipped.
 pub(crate) fn parse_flags(fragments: &[LocatedText]) -> ParsedJvmFlags {
     let mut flags = ParsedJvmFlags::default();
-    let mut others: Vec<(Arc<str>, SourceLocation, String)> = Vec::new();
+    let mut others: Vec<(SourceLocation, Vec<String>)> = Vec::new();
     for LocatedWord { text, at: location, .. } in
         split_into_words(fragments).into_iter().filter(|word| word.is_whole)
     {
         let Some(property) = text.strip_prefix("-D") else {
-            flags.warnings.extend(warning_about(&text).map(|text| Warning { at: location, text }));
+            if let Some(text) = warning_about(&text) {
+                flags.warn(location, text);
+            }
             continue;
         };
         let (key, value) = property.split_once('=').unwrap_or((property, ""));
@@ -68,42 +74,26 @@ pub(crate) fn parse_flags(fragments: &[LocatedText]) -> ParsedJvmFlags {
         if key.starts_with(keys::PROPERTY_PREFIX) || keys::find_in_file(key).is_some() {
             if is_quoted(value) {
                 let text = format!("{key}: the quotes are part of the value, as in ZooKeeper");
-                flags.warnings.push(Warning { at: location.clone(), text });
+                flags.warn(location.clone(), text);
             }
             flags.entries.push(RawSetting::new(key, value, location));
             continue;
         }
         if key == "com.sun.management.jmxremote.port" {
             let text = format!("-D{key} is ignored, because there is no JMX; {METRICS_HINT}");
-            flags.warnings.push(Warning { at: location, text });
+            flags.warn(location, text);
             continue;
         }
-        // The warning shows names only: the value of an unknown property may be a secret.
-        match others.iter_mut().find(|(source, ..)| *source == location.source) {
-            Some((.., names)) => names.push_str(&format!(" -D{key}")),
-            None => others.push((Arc::clone(&location.source), location, format!("-D{key}"))),
+        match others.iter_mut().find(|(first, _)| first.source == location.source) {
+            Some((_, names)) => names.push(key.to_owned()),
+            None => others.push((location, vec![key.to_owned()])),
         }
     }
-    flags.warnings.extend(
-        others
-            .into_iter()
-            .map(|(_, location, names)| Warning { at: location, text: format!("{NO_JVM}{names}") }),
-    );
+    for (at, names) in others {
+        flags.warnings.push(PendingWarning::JvmProperties { at, names });
+    }
     flags
 }
-
-/// Removes the properties in `used` from the warnings about unknown properties.
-pub(crate) fn mark_used(warnings: &mut Vec<Warning>, used: &[String]) {
-    let is_used = |flag: &str| used.iter().any(|name| flag.strip_prefix("-D") == Some(name));
-    warnings.retain_mut(|warning| {
-        let Some(flags) = warning.text.strip_prefix(NO_JVM) else { return true };
-        let unused: Vec<&str> = flags.split(' ').filter(|flag| !is_used(flag)).collect();
-        warning.text = format!("{NO_JVM}{}", unused.join(" "));
-        warning.text != NO_JVM
-    });
-}
-
-const NO_JVM: &str = "no effect, because there is no JVM: ";
 
 /// Returns the warning for an option, unless the option only tunes the JVM. The warning omits a
 /// Java agent's arguments, because they may be secret.

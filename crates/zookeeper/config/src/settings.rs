@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::error::{Error, SourceLocation, Warning};
+use crate::error::{Error, PendingWarning, SourceLocation, Warning};
 use crate::keys::{self, KeyDefinition, KeySpelling, KeySupport, PROPERTY_PREFIX, ValueType};
 use crate::properties;
 use crate::value::{self, InvalidValue, SettingValue, ValueWithNote};
@@ -94,7 +94,7 @@ pub(crate) struct ResolvedSettings {
     /// Unknown keys in the file that resemble a known key. Maps the known name to the line and the
     /// spelling found.
     pub(crate) misspelt: BTreeMap<&'static str, (u32, String)>,
-    pub(crate) warnings: Vec<Warning>,
+    pub(crate) warnings: Vec<PendingWarning>,
     pub(crate) errors: Vec<Error>,
 }
 
@@ -132,8 +132,6 @@ impl ResolvedSettings {
     /// Returns the value of any `-D` flag, for `${name}` in a JAAS file, and marks the flag as
     /// used.
     pub(crate) fn use_flag(&mut self, name: &str) -> Option<String> {
-        let unknown = format!("{name}: {UNKNOWN_KEY_WARNING}");
-        self.warnings.retain(|warning| !warning.text.starts_with(&unknown));
         self.used_flags.push(name.to_owned());
         self.flags.get(name).cloned()
     }
@@ -197,7 +195,9 @@ impl ResolvedSettings {
                 format!("; did you mean {}?", near.name)
             }
         };
-        self.warn(&setting.at, format!("{name}: {UNKNOWN_KEY_WARNING}{hint}"));
+        let text = format!("{name}: unknown key, ignored{hint}");
+        let warning = Warning { at: setting.at.clone(), text };
+        self.warnings.push(PendingWarning::UnknownKey { key: setting.key.clone(), warning });
     }
 
     /// Parses the value and applies the key's disposition. Returns `None` on error.
@@ -306,13 +306,13 @@ impl ResolvedSettings {
     }
 
     pub(crate) fn warn(&mut self, location: &SourceLocation, text: String) {
-        self.warnings.push(Warning { at: location.clone(), text });
+        self.warnings.push(PendingWarning::Certain(Warning { at: location.clone(), text }));
     }
 
     /// Warns at the entry of this key, if it has one.
     pub(crate) fn warn_key(&mut self, name: &str, text: String) {
         if let Some(setting) = self.setting(name) {
-            self.warnings.push(Warning { at: setting.entry.at.clone(), text });
+            self.warn(&setting.entry.at.clone(), text);
         }
     }
 
@@ -434,5 +434,3 @@ fn is_membership_key(key: &KeyDefinition) -> bool {
 pub(crate) fn millis(number: i64) -> Duration {
     Duration::from_millis(u64::try_from(number).unwrap_or(0))
 }
-
-const UNKNOWN_KEY_WARNING: &str = "unknown key, ignored";

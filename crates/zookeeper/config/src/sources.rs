@@ -12,7 +12,7 @@ use crate::assemble;
 use crate::directories::{DirectoryContents, DirectoryInfo, InspectDirectoryFn};
 use crate::effective::{EffectiveSetting, list_effective_settings};
 use crate::ensemble::{ExternalInputs, ReadFileFn};
-use crate::error::{Error, Errors, SourceLocation, Warning};
+use crate::error::{Error, Errors, PendingWarning, SourceLocation, Warning};
 use crate::flags::{self, LocatedText};
 use crate::model::Config;
 use crate::properties;
@@ -50,7 +50,7 @@ pub struct ConfigSources {
     static_file: Option<PathBuf>,
     has_positional: bool,
     my_id: Option<u64>,
-    warnings: Vec<Warning>,
+    warnings: Vec<PendingWarning>,
     pub(crate) skipped_commands: Vec<Warning>,
     errors: Vec<Error>,
 }
@@ -76,7 +76,7 @@ impl ConfigSources {
         warnings: Vec<Warning>,
     ) -> Self {
         let flags = flags::parse_flags(fragments);
-        self.warnings.extend(warnings);
+        self.warnings.extend(warnings.into_iter().map(PendingWarning::Certain));
         self.warnings.extend(flags.warnings);
         self.properties.extend(flags.properties);
         self.flags.push(SourceLayer { entries: flags.entries, names: KeyLookupMode::Flags });
@@ -204,10 +204,11 @@ impl ConfigSources {
         if !errors.is_empty() {
             return Err(Errors(errors));
         }
-        let mut warnings = self.warnings;
-        warnings.extend(self.skipped_commands);
-        flags::mark_used(&mut warnings, &settings.used_flags);
-        warnings.append(&mut settings.warnings);
+        let mut pending = self.warnings;
+        pending.extend(self.skipped_commands.into_iter().map(PendingWarning::Certain));
+        pending.append(&mut settings.warnings);
+        let mut warnings: Vec<Warning> =
+            pending.into_iter().filter_map(|it| it.unless_used(&settings.used_flags)).collect();
         warnings.sort_by_key(|warning| place(&warning.at));
         let effective = list_effective_settings(&settings, &config);
         Ok(LoadedConfig { config, warnings, properties: settings.system_properties(), effective })

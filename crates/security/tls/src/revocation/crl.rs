@@ -14,6 +14,16 @@ use webpki::BorrowedCertRevocationList;
 use x509_parser::extensions::DistributionPointName;
 use x509_parser::prelude::{FromDer, ParsedExtension, X509Certificate};
 
+/// Why a CRL says nothing about a certificate.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum CrlError {
+    /// This is normal in a file with the CRLs of several CAs.
+    #[error("it was issued by another CA")]
+    OtherIssuer,
+    #[error("{0}")]
+    Unusable(String),
+}
+
 /// The status of a certificate according to the CRLs of a file. An operator may have appended a
 /// CA's new CRL to an older one, so one revocation in any of them counts.
 ///
@@ -30,8 +40,10 @@ pub(crate) fn status_from_lists(
         match status_from_crl(list, link, now) {
             Ok(result) if result.value == RevocationStatus::Good => good = Some(result),
             Ok(result) => return Ok(result),
-            Err(why) if why == OTHER_ISSUER => {}
-            Err(why) => cause = format!("its revocation list is unusable: {why}"),
+            Err(CrlError::OtherIssuer) => {}
+            Err(CrlError::Unusable(why)) => {
+                cause = format!("its revocation list is unusable: {why}")
+            }
         }
     }
     good.ok_or(cause)
@@ -45,13 +57,23 @@ pub(crate) fn status_from_crl(
     list: &[u8],
     link: &ChainLink,
     now: u64,
-) -> Result<ExpiringResult<RevocationStatus>, String> {
-    let parsed =
-        BorrowedCertRevocationList::from_der(list).map_err(|it| describe_crl_error(&it))?;
+) -> Result<ExpiringResult<RevocationStatus>, CrlError> {
+    let parsed = BorrowedCertRevocationList::from_der(list)
+        .map_err(|it| CrlError::Unusable(describe_crl_error(&it)))?;
     let parsed = webpki::CertRevocationList::from(parsed);
     if parsed.issuer() != link.issuer.subject.as_ref() {
-        return Err(OTHER_ISSUER.to_owned());
+        return Err(CrlError::OtherIssuer);
     }
+    status_from_issuers_crl(list, &parsed, link, now).map_err(CrlError::Unusable)
+}
+
+/// `parsed` is `list`, and names the certificate's CA as its issuer.
+fn status_from_issuers_crl(
+    list: &[u8],
+    parsed: &webpki::CertRevocationList<'_>,
+    link: &ChainLink,
+    now: u64,
+) -> Result<ExpiringResult<RevocationStatus>, String> {
     if !link.issuer_signs_crls {
         return Err("the keyUsage of its CA lacks cRLSign".to_owned());
     }
@@ -210,7 +232,3 @@ impl<'a> IssuingDistributionPoint<'a> {
         Ok(Some(names))
     }
 }
-
-/// The error for a CRL from another CA. This error is normal if a file holds the CRLs of several
-/// CAs, so it is reported only if there is no other error.
-const OTHER_ISSUER: &str = "it was issued by another CA";

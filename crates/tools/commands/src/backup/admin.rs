@@ -15,7 +15,7 @@ use std::path::Path;
 use std::thread;
 use std::time::Duration;
 use web::http::{Request, StatusCode};
-use web::{Client, StreamingResponse};
+use web::{Client, PortRefusal, StreamingResponse};
 
 /// The maximum number of attempts to get a snapshot that holds the exact state after one
 /// transaction.
@@ -73,7 +73,8 @@ fn download_snapshot(mut response: StreamingResponse, path: &Path) -> Result<Opt
     let size = header("snapshot_size").and_then(|text| text.parse::<u64>().ok());
     let is_json = header("content-type").is_some_and(|kind| kind.starts_with("application/json"));
     if status != StatusCode::OK || is_json {
-        bail!(explain_failure(status, &response.text().unwrap_or_default()));
+        let refusal = response.port_refusal();
+        bail!(explain_failure(status, refusal, &response.text().unwrap_or_default()));
     }
     let progress = Progress::new("receiving", size.unwrap_or(0));
     let received = copy_and_sync(&mut response, &File::create(path)?, &progress)?;
@@ -85,20 +86,20 @@ fn download_snapshot(mut response: StreamingResponse, path: &Path) -> Result<Opt
 }
 
 /// Explains a response of the admin server that contains no snapshot.
-fn explain_failure(status: StatusCode, body: &str) -> String {
+fn explain_failure(status: StatusCode, refusal: Option<PortRefusal>, body: &str) -> String {
     let said = serde_json::from_str::<serde_json::Value>(body).ok();
     let said = said.as_ref().and_then(|json| json.get("error")?.as_str()).unwrap_or_default();
     let advice = match status {
-        StatusCode::UNAUTHORIZED if body.contains("token") => "give a valid token in --token-file",
-        StatusCode::FORBIDDEN if body.contains("Host header") => body.trim_end(),
+        _ if refusal == Some(PortRefusal::Token) => "give a valid token in --token-file",
+        _ if refusal == Some(PortRefusal::Host) => body.trim_end(),
         StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
             "give an administrator of / in --auth-file. From another host, Quorate also needs \
              --token-file or a client certificate, unless that is the superuser with the right \
              password. Or use --local on the server's host"
         }
         StatusCode::SERVICE_UNAVAILABLE => "admin.snapshot.enabled is false on this server",
-        StatusCode::INTERNAL_SERVER_ERROR if said.contains("tree changed") => "no snapshot",
-        StatusCode::INTERNAL_SERVER_ERROR => {
+        // Quorate always gives the reason.
+        StatusCode::INTERNAL_SERVER_ERROR if said.is_empty() => {
             "the server cannot take a snapshot: see its log, and check whether \
              serializeLastProcessedZxid.enabled is false"
         }
@@ -116,17 +117,20 @@ fn parse_zxid(text: &str) -> Option<Zxid> {
 
 #[cfg(test)]
 mod tests {
-    use super::explain_failure;
+    use super::{PortRefusal, explain_failure};
     use web::http::StatusCode;
 
     #[test]
     fn a_refusal_says_what_to_do() {
         let text = explain_failure(
             StatusCode::OK,
+            None,
             r#"{"command":"snapshot","error":"Unknown command: x"}"#,
         );
         assert!(text.contains("before 3.9"), "{text}");
-        assert!(explain_failure(StatusCode::UNAUTHORIZED, "").contains("--auth-file"));
-        assert!(explain_failure(StatusCode::NOT_FOUND, "<html>").starts_with("404"));
+        assert!(explain_failure(StatusCode::UNAUTHORIZED, None, "").contains("--auth-file"));
+        let text = explain_failure(StatusCode::UNAUTHORIZED, Some(PortRefusal::Token), "");
+        assert!(text.contains("a valid token"), "{text}");
+        assert!(explain_failure(StatusCode::NOT_FOUND, None, "<html>").starts_with("404"));
     }
 }

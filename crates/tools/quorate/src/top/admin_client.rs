@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 use web::http::{Request, StatusCode, header};
-use web::{Client, ClientFlags};
+use web::{Client, ClientFlags, PortRefusal};
 
 /// The admin servers of an ensemble.
 pub(super) struct AdminClients(pub(super) Vec<AdminClient>);
@@ -113,6 +113,9 @@ fn send(
         )
     };
     let response = client.send_with_notice(request, time_max).map_err(failed)?;
+    if response.port_refusal() == Some(PortRefusal::Token) {
+        return Err("give a token of quorate.http.tokenFile in --token-file".to_owned());
+    }
     let status = response.status;
     parse_response(status, &response.text().map_err(failed)?)
         .map_err(|text| escape_unprintable(&text))
@@ -123,9 +126,6 @@ fn parse_response(status: StatusCode, body: &str) -> Result<Value, String> {
     let error = json["error"].as_str();
     Err(match (status, error) {
         (StatusCode::OK, None) if json.is_object() => return Ok(json),
-        (StatusCode::UNAUTHORIZED, _) if body.contains("token") => {
-            "give a token of quorate.http.tokenFile in --token-file".to_owned()
-        }
         (StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN, Some(error)) => {
             format!(
                 "{error}: check --auth-file and --token-file, or use --local on the server's host"
@@ -154,7 +154,6 @@ mod tests {
             advice(StatusCode::OK, r#"{"error":"Unknown command: top"}"#).contains("ZooKeeper")
         );
         assert!(advice(StatusCode::FORBIDDEN, r#"{"error":"No"}"#).contains("--auth-file"));
-        assert!(advice(StatusCode::UNAUTHORIZED, "needs a token").contains("--token-file"));
         assert!(advice(StatusCode::OK, "<html>").starts_with("200"));
     }
 }

@@ -60,7 +60,7 @@ pub(super) fn report_unknown_id(
         servers.join(", ")
     );
     let mut error = bad_my_id_error(&data_dir.join(MY_ID_FILE), wrong);
-    if let (Error::Malformed { at: location, .. }, Some(_)) = (&mut error, outside.my_id) {
+    if let (Error::MyId { at: location, .. }, Some(_)) = (&mut error, outside.my_id) {
         *location = SourceLocation { source: Arc::from("command line"), line: None };
     }
     settings.errors.push(error);
@@ -68,8 +68,7 @@ pub(super) fn report_unknown_id(
 
 fn bad_my_id_error(path: &Path, wrong: String) -> Error {
     let location = SourceLocation { source: Arc::from(path.to_string_lossy()), line: None };
-    let allowed = "the N of this server's server.N, and nothing else".to_owned();
-    Error::Malformed { at: location, wrong, allowed }
+    Error::MyId { at: location, wrong }
 }
 
 /// The file in the data directory that holds the server's id.
