@@ -242,3 +242,20 @@ const RAFT_PORT_TAG: &str = "port";
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
 /// Each view reads all members, so one view covers a burst of events.
 const PAUSE: Duration = Duration::from_millis(200);
+
+#[cfg(test)]
+mod tests {
+    use super::{AgentOptions, ClusterView, GossipHost, initial_tags};
+
+    #[tokio::test]
+    async fn an_agent_without_the_store_tag_is_reported_as_too_old() {
+        let mut options = AgentOptions::new("old", ([127, 0, 0, 1], 0).into());
+        let old = GossipHost::start(&options).await.unwrap();
+        let text = ClusterView::current(&old).require_supported_agents().unwrap_err();
+        assert!(text.contains("the agent old runs a release before 1.2"), "{text}");
+
+        options.tags = initial_tags(&options);
+        let new = GossipHost::start(&options).await.unwrap();
+        assert_eq!(ClusterView::current(&new), ClusterView::default());
+    }
+}
