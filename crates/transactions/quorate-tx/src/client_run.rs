@@ -14,8 +14,8 @@ use std::time::Duration;
 #[derive(Clone, Debug)]
 pub struct ClientRunDatabase<R>(pub R);
 
-/// Some of the [`BranchStatements`], for a client that needs no guard and no time limit. Release 1.2
-/// documents this type, which is why it keeps `commit`.
+/// Some of the [`BranchStatements`], for a client that needs no guard and no time limit. Release
+/// 1.2 documents this type, which is why it keeps `commit`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BranchSql {
     /// To run before the work.

@@ -10,7 +10,7 @@
 //! | after | outcomes | unfinished sagas |
 //! |---|---|---|
 //! | a restore | are dropped, and the root gets a new domain: [`kept_by_restore`] | are suspended |
-//! | a recovery, or a return to an older disk | stay, and the root lists [`LostEpochs`] | are suspended |
+//! | a recovery, or an older disk | stay, and the root lists [`LostEpochs`] | are suspended |
 //!
 //! Coordinators leave the branches of other domains and of lost epochs to an operator.
 

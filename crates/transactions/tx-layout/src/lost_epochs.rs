@@ -12,7 +12,7 @@ use std::ops::Range;
 pub struct LostEpochs(Vec<Range<u64>>);
 
 impl LostEpochs {
-    /// The epochs that a recovery adds: those in `log`, and those that lost writes may have assigned.
+    /// What a recovery adds: the epochs in `log`, and those that lost writes may have assigned.
     pub fn of_recovery(log: impl IntoIterator<Item = u64>, next_epoch: u64) -> LostEpochs {
         let mut lost = LostEpochs::default();
         for epoch in log {

@@ -30,8 +30,8 @@ impl KeptZnode {
     }
 }
 
-/// Everything that a restore keeps: the [`suspended_sagas`], and the idempotency keys, without which
-/// a retry would do its work again.
+/// Everything that a restore keeps: the [`suspended_sagas`], and the idempotency keys, without
+/// which a retry would do its work again.
 pub fn kept_by_restore(children: impl Fn(&str) -> Vec<String>) -> KeptZnodes {
     let mut kept = suspended_sagas(&children);
     let of_sagas = SagaKind::ALL.map(SagaKind::ended_path);

@@ -38,7 +38,7 @@ impl SagaKind {
         format!("{}/{child}", self.parent())
     }
 
-    /// The path below which the ids and outcomes of ended sagas are kept like [`KEYS`](crate::KEYS).
+    /// Where the ids and outcomes of ended sagas are kept, in buckets like [`KEYS`](crate::KEYS).
     #[must_use]
     pub fn ended_path(self) -> String {
         format!("{}/ended", self.parent())

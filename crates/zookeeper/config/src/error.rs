@@ -139,8 +139,8 @@ pub(crate) enum PendingWarning {
         key: String,
         warning: Warning,
     },
-    /// The properties of one source that only a JVM would read. The warning shows no values, because
-    /// they may be secrets.
+    /// The properties of one source that only a JVM would read. The warning shows no values,
+    /// because they may be secrets.
     JvmProperties {
         at: SourceLocation,
         names: Vec<String>,

@@ -3,7 +3,7 @@
 //! MySQL stores a UUID with its data. MariaDB only has `server_uid`, a hash of its MAC address and
 //! port, which changes in a new container. Its identity is therefore `UUID.SERVER_ID@SERVER_UID`,
 //! with a UUID from the table `quorate_identity`. The server id tells a replica from its primary.
-//! The second alternative is what stored records of 0.1 have, and all that remains without the table.
+//! The second alternative is in the stored records of 0.1, and all that remains without the table.
 
 use super::{MariaDbConnection, MariaDbDriver, variable_value};
 use crate::ResourceFailure;

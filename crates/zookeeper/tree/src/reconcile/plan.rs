@@ -30,8 +30,8 @@ pub struct ReconcilePlanner<'a> {
     raises_left: i32,
 }
 
-/// Whether a path belongs to a subtree of this tree that a plan must leave alone. Its znode need not
-/// exist.
+/// Whether a path belongs to a subtree of this tree that a plan must leave alone. Its znode need
+/// not exist.
 pub type IsProtected = fn(&Tree, &str) -> bool;
 
 /// What the caller must do next.
