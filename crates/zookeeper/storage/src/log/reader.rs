@@ -23,7 +23,8 @@ pub enum LogWriterState {
     /// corruption.
     #[default]
     Closed,
-    /// A writer may be active. Any invalid bytes in the last file are treated as its end.
+    /// A writer may be active. A torn tail of the last file is its end, and no anomaly. Corruption
+    /// is an error only if a second read finds it again.
     Live,
 }
 
@@ -271,14 +272,16 @@ impl<D: Disk> LogReader<D> {
         let scanner = self.finish_current_file().expect("it was just read");
         let (path, offset) = (scanner.path.clone(), scanner.position());
         let is_last = self.files.is_empty();
-        if is_last && self.options.tail == LogWriterState::Live {
-            return Ok(());
-        }
         let after = self.last_zxid_or_zero();
         // A crash never produces a valid checksum over an invalid transaction.
         let never_torn =
             corruption_kind == CorruptionKind::Malformed || scanner.is_before_durable_mark();
-        if never_torn || (scanner.mark == 0 && scanner.has_later_record()?) {
+        let is_corrupt = never_torn || (scanner.mark == 0 && scanner.has_later_record()?);
+        let is_live = is_last && self.options.tail == LogWriterState::Live;
+        if is_live && !(is_corrupt && self.stops_again_at(&path, offset)?) {
+            return Ok(());
+        }
+        if is_corrupt {
             return Err(Error::Corrupt { path, offset, damage: corruption_kind, after });
         }
         if is_last {
@@ -292,6 +295,22 @@ impl<D: Disk> LogReader<D> {
             self.torn = Some(TornRecord { path, offset, damage: corruption_kind });
         }
         Ok(())
+    }
+
+    /// Whether a new read of the file also stops at `offset`, before the end of its records. A
+    /// writer that appends or truncates during a read makes sound records look like corruption.
+    fn stops_again_at(&self, path: &Path, offset: u64) -> Result<bool, Error> {
+        let opened = LogFileScanner::open(&self.disk, path.into(), self.options.record_size_max)?;
+        let LogHeaderCheck::Log(mut scanner) = opened else { return Ok(false) };
+        while scanner.position() <= offset {
+            let is_invalid = match scanner.scan_record()? {
+                RecordScanResult::Record { .. } => continue,
+                RecordScanResult::End => scanner.is_before_durable_mark(),
+                RecordScanResult::Bad(_) => true,
+            };
+            return Ok(is_invalid && scanner.position() == offset);
+        }
+        Ok(false)
     }
 
     /// Reports a torn tail if the torn file is followed only by empty files. The tail is then

@@ -226,6 +226,32 @@ fn without_a_mark_later_records_indicate_corruption() {
 }
 
 #[test]
+fn beside_a_writer_damage_is_reported_only_if_it_lasts() {
+    let (path, third) = (path_in_dir("log.1"), HEADER_SIZE + 2 * RECORD_SIZE);
+    let live = ReadOptions { tail: LogWriterState::Live, ..ReadOptions::default() };
+    for durable_mark in [false, true] {
+        let disk = disk();
+        let options = LogOptions { durable_mark, ..small_log_options() };
+        let mut log = TxnLog::new(disk.clone(), DIR, options);
+        for zxid in 1..=5 {
+            log.append(Zxid(zxid), &set_data_payload(zxid, 50)).unwrap();
+        }
+        log.commit().unwrap();
+        log.roll().unwrap();
+        let open = || LogReader::open(disk.clone(), Path::new(DIR), Zxid(1), live).unwrap();
+        assert!(disk.flip_bit(&path, (third + 40) * 8));
+        let result = read_zxids(&mut open());
+        assert!(matches!(result, Err(Error::Corrupt { offset, .. }) if offset == third));
+
+        // This reader has the bytes from before the writer has completed the record.
+        let mut reader = open();
+        assert!(reader.next_record().unwrap().is_some());
+        assert!(disk.flip_bit(&path, (third + 40) * 8));
+        assert_eq!(read_zxids(&mut reader).unwrap(), [2]);
+    }
+}
+
+#[test]
 fn a_torn_middle_file_is_fine_only_if_the_next_continues_it() {
     let disk = disk();
     write_one_by_one(&disk, 1..=3);
