@@ -18,6 +18,7 @@ mod expiry;
 mod fuzzing;
 mod host_verification;
 mod identity;
+mod own_certificate;
 mod purpose;
 mod reload;
 mod revocation;
@@ -38,6 +39,7 @@ pub use host_verification::require_peer_name;
 pub use java_config::tls::{
     ClientAuth, KeyOrTrustStore, Options, PasswordSource, RevocationCheckMode, StoreFormat, Version,
 };
+pub use own_certificate::{OwnCertificateError, verify_own_certificate};
 #[doc(hidden)]
 pub use revocation::{ocsp_statuses, revocation_list};
 pub use session::{NonBlockingWriter, Session};

@@ -84,7 +84,7 @@ impl TrustStore {
     }
 
     /// Verifies the certificate of a peer, and its host name if `host` is given.
-    fn verify_peer(
+    pub(crate) fn verify_peer(
         &self,
         (own, others): (&CertificateDer<'_>, &[CertificateDer<'_>]),
         (purpose, host): (CertificatePurpose, Option<&ExpectedHost>),

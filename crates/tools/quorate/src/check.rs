@@ -2,17 +2,20 @@
 //! whether the data and the clients fit the server's limits. It listens on no port, takes no lock
 //! and writes nothing, so it can be used while the server is running.
 //!
-//! Only the settings go to stdout, and neither limits nor mismatches change the exit code.
+//! Only the settings go to stdout, and only what would stop a start changes the exit code.
 
 mod capacity;
+mod findings;
 mod jvm_flags;
 mod mismatches;
 mod ports;
 mod watches;
 mod workload;
 
-use crate::serve::{Arguments, BAD_CONFIG, fail};
+use crate::serve::{Arguments, BAD_CONFIG, EXIT_FAILURE, fail};
 use config::{EffectiveSetting, LoadedConfig};
+use findings::{Defect, Findings, Unknown};
+use server::CertificateWarning;
 use std::io::{self, Write};
 use std::process::ExitCode;
 use workload::{RunningServer, Workload};
@@ -28,26 +31,30 @@ pub(crate) fn run(arguments: &Arguments, loaded: &LoadedConfig) -> ExitCode {
     // The result of the check is reported even if stdout has been closed.
     let _ = print_settings(&loaded.effective);
     loaded.warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
-    let workload = Workload::collect(config, running.as_ref());
-    let fits = capacity::report(config, &workload);
-    let mismatches = mismatches::find(arguments, loaded, &workload);
-    mismatches.iter().for_each(|mismatch| tracing::warn!("{mismatch}"));
-    let of_server = server::check_startup(config).into_iter();
-    let of_server = of_server.map(|error| (error.exit_code(), error.to_string()));
+    let mut findings = Findings::default();
+    let workload = Workload::collect(config, running.as_ref(), &mut findings);
+    capacity::report(config, &workload, &mut findings);
+    mismatches::report(arguments, loaded, &workload, &mut findings);
+    let startup = server::check_startup(config);
+    let of_server = startup.errors.iter().map(|error| (error.exit_code(), error.to_string()));
     let of_http = crate::admin::check_certs_and_tokens(config).into_iter();
-    let others = of_http.map(|error| error.to_string()).chain(ports::find_port_problems(config));
+    let of_ports = ports::find_port_problems(config, &mut findings);
+    let others = of_http.map(|error| error.to_string()).chain(of_ports);
     let errors = of_server.chain(others.map(|text| (BAD_CONFIG, text)));
+    let errors = errors.chain(workload.damage.map(|text| (EXIT_FAILURE, text)));
     let codes: Vec<ExitCode> = errors.map(|(code, text)| fail(code, &text)).collect();
     if let Some(code) = codes.first() {
         return *code;
     }
-    if !fits || !mismatches.is_empty() {
-        tracing::warn!("a server would start, but not with the settings that its clients need");
-    } else if workload.has_gaps {
-        tracing::warn!("the settings have no error, but it is unknown whether they suit the data");
-    } else {
-        tracing::info!("the configuration is valid");
+    for warning in startup.certificates {
+        match warning {
+            CertificateWarning::OutsideValidity(_) => findings.defect(Defect::Certificate, warning),
+            CertificateWarning::Unverified(_) | CertificateWarning::WildcardAddress(_) => {
+                findings.unknown(Unknown::Certificate, warning);
+            }
+        }
     }
+    findings.log_verdict();
     ExitCode::SUCCESS
 }
 

@@ -60,8 +60,8 @@ pub use jobs::offline_restore::RestoreTarget;
 pub use jobs::restore::RestoreError;
 pub use keeper::{ephemeral_memory, total_watch_memory, watch_memory};
 pub use node::migration::{
-    DataSummary, MigrationReport, RestoreEpochError, RestoreEpochRule, RestoreOrigin, SurvivorData,
-    SurvivorLogPosition,
+    DataSummary, MigrateError, MigrationReport, RestoreEpochError, RestoreEpochRule, RestoreOrigin,
+    SurvivorData, SurvivorLogPosition,
 };
 pub use node::{EngineKind, member_change};
 pub use peers::other_members::MemberProbeResults;
@@ -74,7 +74,8 @@ pub use process::sync::set_abort_hook;
 pub use server::{Options, RecoveredServer, Server};
 pub use service::remote_client::{AccessDenied, AdminCaller};
 pub use settings::LOCAL_CONSOLE_WORDS;
-pub use settings::check::check_startup;
+pub use settings::certificates::CertificateWarning;
+pub use settings::check::{StartupCheck, check_startup};
 pub use settings::engine::EngineConfigError;
 pub use settings::start_error::StartError;
 pub use state::rate_limits::RateLimitKey;

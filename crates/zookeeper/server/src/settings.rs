@@ -1,7 +1,7 @@
 //! Derives the configuration of each component from the server's configuration.
 
 mod budget;
-mod certificates;
+pub(crate) mod certificates;
 pub(crate) mod check;
 pub(crate) mod configuration;
 pub(crate) mod engine;

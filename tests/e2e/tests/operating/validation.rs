@@ -144,7 +144,8 @@ on_each_engine!(verify_tells_sound_data_from_damaged_data);
 #[ignore = "needs ZooKeeper"]
 fn a_check_compares_the_jvm_flags_of_a_running_zookeeper() -> Result<()> {
     let properties = vec!["jute.maxbuffer=4000000".to_owned()];
-    let server = Server::start(reference_kind(), Config { properties, ..Config::default() })?;
+    let config = Config { properties, ..Config::from_lines(&["4lw.commands.whitelist=*"]) };
+    let server = Server::start(reference_kind(), config)?;
     let file = server.data_directory().with_file_name("zoo.cfg");
     let check = |file: &Path, flags: &str| -> Result<String> {
         let mut check = quorate_command("serve")?;
@@ -162,5 +163,6 @@ fn a_check_compares_the_jvm_flags_of_a_running_zookeeper() -> Result<()> {
     fs::copy(&file, &copy)?;
     let log = check(&copy, "")?;
     ensure!(log.contains("not checked: ZooKeeper's JVM flags"), "{log}");
+    ensure!(log.ends_with("has further settings in its JVM flags\n"), "{log}");
     Ok(())
 }

@@ -1,5 +1,6 @@
 //! Compares a workload with the limits that the server would have, and says what to change.
 
+use super::findings::{Defect, Findings, Unknown};
 use super::watches;
 use super::workload::Workload;
 use crate::top::format_size;
@@ -27,11 +28,10 @@ struct Limit {
     effect: &'static str,
 }
 
-/// Logs one line for each limit, which is a warning if the workload may not fit. Returns false if
-/// it is known to exceed a limit.
-pub(super) fn report(config: &Config, workload: &Workload) -> bool {
+/// Logs one line for each limit, which is a warning if the workload may not fit.
+pub(super) fn report(config: &Config, workload: &Workload, findings: &mut Findings) {
     if workload.data.is_none() && workload.running.is_none() {
-        return true;
+        return;
     }
     let limits = CapacityLimits::of(config);
     let (budget, source) = (size(limits.memory_bytes), limits.memory_source);
@@ -42,18 +42,18 @@ pub(super) fn report(config: &Config, workload: &Workload) -> bool {
              container, add --set quorate.memoryBudget=SIZE"
         ),
     }
-    let mut fits = true;
-    for (what, estimate, limit) in demands(workload) {
-        report_demand(config, &limits, &what, estimate, limit);
-        fits &= estimate.least <= (limit.bytes)(&limits).min(limits.memory_bytes);
+    for (what, estimate, limit) in demands(workload, findings) {
+        report_demand(config, &limits, &what, estimate, limit, findings);
     }
     if let Some(usage) = &workload.running {
-        fits &= report_connections(config, usage);
+        report_connections(config, usage, findings);
     }
-    fits
 }
 
-fn demands(Workload { data, running, .. }: &Workload) -> Vec<(String, Estimate, &'static Limit)> {
+fn demands(
+    Workload { data, running, .. }: &Workload,
+    findings: &mut Findings,
+) -> Vec<(String, Estimate, &'static Limit)> {
     let mut all = Vec::new();
     let mut add = |what: String, estimate: Estimate, limit: &'static Limit| {
         // A line for zero watches shows that they were checked.
@@ -76,7 +76,10 @@ fn demands(Workload { data, running, .. }: &Workload) -> Vec<(String, Estimate, 
     let Some(usage) = running else { return all };
     let path_bytes = data.as_ref().and_then(|data| data.path_bytes.checked_div(data.znodes));
     match watches::estimate(usage, path_bytes.filter(|bytes| *bytes > 0)) {
-        None => tracing::warn!("watches are not checked, because their number is unknown"),
+        None => {
+            let text = "watches are not checked, because their number is unknown";
+            findings.unknown(Unknown::Clients, text);
+        }
         Some(watches::WatchMemory { count, total, largest_session }) => {
             add(format!("{count} watches"), total, &WATCHES);
             add("watches of one session".to_owned(), largest_session, &SESSION_WATCHES);
@@ -99,6 +102,7 @@ fn report_demand(
     what: &str,
     Estimate { least, most }: Estimate,
     limit: &Limit,
+    findings: &mut Findings,
 ) {
     let (max, key, effect) = ((limit.bytes)(limits), limit.key, limit.effect);
     let needed = match (size(least), size(most)) {
@@ -122,7 +126,15 @@ fn report_demand(
         Some(mib) => format!("give the server at least {mib} MiB of memory"),
         None => format!("set {key} to at least {}k", with_margin.div_ceil(1024)),
     };
-    tracing::warn!("{line}: {verdict}; {advice}");
+    let text = format!("{line}: {verdict}; {advice}");
+    let room = max.min(limits.memory_bytes);
+    if least > room {
+        findings.defect(Defect::Settings, text);
+    } else if most > room {
+        findings.unknown(Unknown::Clients, text);
+    } else {
+        tracing::warn!("{text}");
+    }
 }
 
 /// The smallest memory budget, in MiB, whose limits suffice. `None` if no budget does, because the
@@ -141,40 +153,34 @@ fn smallest_budget(config: &Config, suffices: impl Fn(&CapacityLimits) -> bool) 
     Some(high)
 }
 
-/// Returns whether the connections fit.
-fn report_connections(config: &Config, usage: &ServerUsage) -> bool {
+fn report_connections(config: &Config, usage: &ServerUsage, findings: &mut Findings) {
     // The running server's limit on open files is that of the place where its successor will run.
     let files = usage.metrics.get("max_file_descriptor_count").map(|files| *files as u64);
     let of_files = server::connections_for_files(files).map(|max| (max, "the open file limit"));
     let configured = config.limits.connections.map(|max| (max, "maxCnxns"));
-    let mut fits = report_count(
-        "connections",
-        connection_count(usage),
-        of_files.into_iter().chain(configured).min(),
-    );
+    let limit = of_files.into_iter().chain(configured).min();
+    report_count("connections", connection_count(usage), limit, findings);
     let addresses = usage.connections.iter().flatten();
     if let Some((address, count)) = addresses.max_by_key(|(_, count)| **count) {
         let limit = config.limits.connections_per_address.map(|max| (max, "maxClientCnxns"));
-        fits &= report_count(&format!("connections from {address}"), *count, limit);
+        report_count(&format!("connections from {address}"), *count, limit, findings);
     }
-    fits
 }
 
-/// Returns whether the count is within the limit.
-fn report_count(what: &str, count: usize, limit: Option<(u32, &str)>) -> bool {
+fn report_count(what: &str, count: usize, limit: Option<(u32, &str)>, findings: &mut Findings) {
     let Some((max, name)) = limit else {
         tracing::info!("{what}: {count}, without a limit");
-        return true;
+        return;
     };
     let line = format!("{what}: {count} of {max} ({name})");
     if count > max as usize {
-        tracing::warn!("{line}: does not fit, so clients would be refused; raise {name}");
+        let text = format!("{line}: does not fit, so clients would be refused; raise {name}");
+        findings.defect(Defect::Settings, text);
     } else if count + count / MARGIN_DIVISOR > max as usize {
         tracing::warn!("{line}: is close to the limit, at which clients are refused; raise {name}");
     } else {
         tracing::info!("{line}");
     }
-    count <= max as usize
 }
 
 /// The metric may include the connection that asked for it, so the list is preferred.

@@ -3,6 +3,7 @@
 //! A service's unit or container often passes such flags, and the shell of the check has none of
 //! them. No four-letter word reports them, so they come from the admin server or from `/proc`.
 
+use super::findings::{Findings, Unknown};
 use crate::config_sources;
 use crate::serve::Arguments;
 use config::LoadedConfig;
@@ -15,14 +16,16 @@ pub(super) fn find_lost_settings(
     arguments: &Arguments,
     loaded: &LoadedConfig,
     usage: &ServerUsage,
+    findings: &mut Findings,
 ) -> Vec<String> {
     if usage.is_quorate {
         return Vec::new();
     }
     let Some(flags) = usage.jvm_flags.clone().or_else(|| local_zookeeper_flags(arguments)) else {
-        tracing::warn!(
+        findings.unknown(
+            Unknown::JvmFlags,
             "not checked: ZooKeeper's JVM flags; check the zoo.cfg with which it was started, on \
-             its machine, or give --running the URL of its admin server"
+             its machine, or give --running the URL of its admin server",
         );
         return Vec::new();
     };

@@ -1,5 +1,6 @@
 //! Finds what clients can do now, and could not do on a server with the checked settings.
 
+use super::findings::{Defect, Findings};
 use super::jvm_flags;
 use super::workload::Workload;
 use crate::serve::Arguments;
@@ -7,21 +8,24 @@ use config::{Config, LoadedConfig};
 use member_status::escape_unprintable;
 use server::DataSize;
 
-/// One message for each mismatch between the settings and the data or the running server.
-pub(super) fn find(
+/// Reports each mismatch between the settings and the data or the running server.
+pub(super) fn report(
     arguments: &Arguments,
     loaded: &LoadedConfig,
     workload: &Workload,
-) -> Vec<String> {
+    findings: &mut Findings,
+) {
     let mut messages = Vec::new();
     if let Some(data) = &workload.data {
         messages.extend(oversized_znode(&loaded.config, data));
         messages.extend(unusable_schemes(&loaded.config, data));
     }
     if let Some(usage) = &workload.running {
-        messages.extend(jvm_flags::find_lost_settings(arguments, loaded, usage));
+        messages.extend(jvm_flags::find_lost_settings(arguments, loaded, usage, findings));
     }
-    messages
+    for message in messages {
+        findings.defect(Defect::Settings, message);
+    }
 }
 
 fn oversized_znode(config: &Config, data: &DataSize) -> Option<String> {

@@ -2,6 +2,7 @@
 //! machine does not have. Ports that other processes use are not examined, because the server
 //! itself may be running.
 
+use super::findings::{Findings, Unknown};
 use config::{ClientListener, Config, EnsembleConfig};
 use server::EngineKind;
 use std::io::{self, ErrorKind};
@@ -18,8 +19,8 @@ struct ConfiguredPort {
     is_required: bool,
 }
 
-/// Returns a message for every error, and logs warnings.
-pub(super) fn find_port_problems(config: &Config) -> Vec<String> {
+/// Returns a message for every error. A port that the server can start without is a finding.
+pub(super) fn find_port_problems(config: &Config, findings: &mut Findings) -> Vec<String> {
     let mut errors = Vec::new();
     let mut earlier: Vec<(ConfiguredPort, Vec<SocketAddr>)> = Vec::new();
     for port in configured_ports(config) {
@@ -29,7 +30,7 @@ pub(super) fn find_port_problems(config: &Config) -> Vec<String> {
             if *is_required {
                 errors.push(text);
             } else {
-                tracing::warn!("{text}");
+                findings.unknown(Unknown::Ports, text);
             }
             Vec::new()
         });

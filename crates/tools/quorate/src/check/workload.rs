@@ -1,13 +1,14 @@
 //! Finds out what a server holds: from its files, and from the running server.
 //!
-//! Whatever cannot be found out is logged, with the way to make it available.
+//! Whatever cannot be found out becomes a finding, with the way to make it available.
 
+use super::findings::{Findings, Unknown};
 use crate::top::format_size;
 use config::Config;
 use console::{EnsembleEndpoints, Omission, ServerUsage, UsagePort};
 use member_status::Word;
 use quorate_client::Properties;
-use server::{DataSize, EphemeralUsage, StoredData};
+use server::{DataSize, EphemeralUsage, MigrateError, StoredData};
 use std::error::Error;
 use std::path::Path;
 
@@ -16,8 +17,8 @@ use std::path::Path;
 pub(super) struct Workload {
     pub(super) data: Option<DataSize>,
     pub(super) running: Option<ServerUsage>,
-    /// Whether the check could not read the server's files, or could not ask the running server.
-    pub(super) has_gaps: bool,
+    /// The damage in the files with which a server would not start.
+    pub(super) damage: Option<String>,
 }
 
 /// The server that `--running` names.
@@ -57,8 +58,11 @@ impl<'a> RunningServer<'a> {
     }
 
     /// Asks the server. Its description of the tree replaces the data if that is missing or outdated.
-    fn poll(&self, workload: &mut Workload) -> Result<ServerUsage, Box<dyn Error>> {
-        let Workload { data, has_gaps, .. } = workload;
+    fn poll(
+        &self,
+        data: &mut Option<DataSize>,
+        findings: &mut Findings,
+    ) -> Result<ServerUsage, Box<dyn Error>> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let mut usage =
             sockets::with_wait_notice(self.address, || runtime.block_on(self.port.poll_usage()))?;
@@ -76,29 +80,33 @@ impl<'a> RunningServer<'a> {
             *data = None;
         }
         if data.is_none() {
-            *has_gaps = true;
             runtime.block_on(self.port.poll_ephemerals(&mut usage));
             let listed = usage.ephemerals.iter().flatten();
             let ephemerals =
                 listed.map(|(id, &(count, bytes))| (*id, EphemeralUsage { count, bytes }));
             *data = reported.map(|size| DataSize { ephemerals: ephemerals.collect(), ..size });
-            match data {
-                Some(size) => tracing::info!(
+            let message = match data {
+                Some(size) => format!(
                     "data: {}, from the running server's metrics; ACLs and the largest znode are \
                      not checked",
                     describe(size)
                 ),
-                None => tracing::warn!("the tree and the ephemeral znodes are not checked"),
-            }
+                None => "the tree and the ephemeral znodes are not checked".to_owned(),
+            };
+            findings.unknown(Unknown::Data, message);
         }
         Ok(usage)
     }
 }
 
 impl Workload {
-    pub(super) fn collect(config: &Config, server: Option<&RunningServer<'_>>) -> Workload {
+    pub(super) fn collect(
+        config: &Config,
+        server: Option<&RunningServer<'_>>,
+        findings: &mut Findings,
+    ) -> Workload {
         let mut workload = Workload::default();
-        workload.read_files(config);
+        workload.read_files(config, findings);
         let Some(server) = server else {
             if workload.data.is_some() {
                 tracing::info!(
@@ -108,27 +116,28 @@ impl Workload {
             }
             return workload;
         };
-        match server.poll(&mut workload) {
+        match server.poll(&mut workload.data, findings) {
             Ok(usage) => {
-                log_omissions(&usage.omissions);
+                report_omissions(&usage.omissions, findings);
                 workload.running = Some(usage);
             }
             Err(error) => {
                 let address = server.address;
-                tracing::warn!("watches and connections are not checked: {address}: {error}");
-                workload.has_gaps = true;
+                let text = format!("watches and connections are not checked: {address}: {error}");
+                findings.unknown(Unknown::Clients, text);
             }
         }
         workload
     }
 
-    fn read_files(&mut self, config: &Config) {
+    fn read_files(&mut self, config: &Config, findings: &mut Findings) {
         match server::estimate_stored_data(config) {
             Ok(Some(StoredData { size, snapshot, log_entries, missing_log_dir })) => {
                 if let Some(dir) = missing_log_dir {
                     let dir = dir.display();
-                    tracing::warn!("the log is not checked: {dir} is missing; correct dataLogDir");
-                    self.has_gaps = true;
+                    let text =
+                        format!("the log is not checked: {dir} is missing; correct dataLogDir");
+                    findings.unknown(Unknown::Data, text);
                 }
                 let snapshot = snapshot.map_or("no snapshot".into(), |it| it.display().to_string());
                 let data = describe(&size);
@@ -136,12 +145,20 @@ impl Workload {
                 self.data = Some(size);
             }
             Ok(None) => tracing::info!("data: none in {}", config.storage.data_dir.display()),
+            Err(MigrateError::Storage(error)) if is_damage(&error) => {
+                self.damage = Some(error.to_string());
+            }
             Err(error) => {
-                tracing::warn!("the data files are not checked: {error}");
-                self.has_gaps = true;
+                findings.unknown(Unknown::Data, format!("the data files are not checked: {error}"));
             }
         }
     }
+}
+
+/// Other errors may be this process's alone, such as a missing permission.
+fn is_damage(error: &storage::Error) -> bool {
+    use storage::Error::{Corrupt, Gap, Journal, NoValidSnapshot};
+    matches!(error, Corrupt { .. } | Gap { .. } | Journal(_) | NoValidSnapshot { .. })
 }
 
 fn describe(DataSize { znodes, sessions, .. }: &DataSize) -> String {
@@ -155,18 +172,25 @@ fn reported_size(usage: &ServerUsage) -> Option<DataSize> {
     Some(DataSize { tree_bytes: metric("tree_bytes").unwrap_or(size.tree_bytes), ..size })
 }
 
-fn log_omissions(omissions: &[(Word, Omission)]) {
+fn report_omissions(omissions: &[(Word, Omission)], findings: &mut Findings) {
     for (word, omission) in omissions {
         let (name, what) = (word.name(), reported_by(*word));
         match omission {
-            Omission::NotAllowed => tracing::warn!(
-                "not checked: {what}; add {name} to the running server's 4lw.commands.whitelist, \
-                 or give --running the URL of its admin server"
+            Omission::NotAllowed => findings.unknown(
+                Unknown::Clients,
+                format!(
+                    "not checked: {what}; add {name} to the running server's \
+                     4lw.commands.whitelist, or give --running the URL of its admin server"
+                ),
             ),
+            // The estimate is then a range, which is a finding if it exceeds a limit.
             Omission::TooLong => tracing::info!(
                 "not listed: {what}, because {name} would stall a server that has so many"
             ),
-            Omission::Failed(why) => tracing::warn!("not checked: {what}; {name} failed: {why}"),
+            Omission::Failed(why) => {
+                let text = format!("not checked: {what}; {name} failed: {why}");
+                findings.unknown(Unknown::Clients, text);
+            }
         }
     }
 }

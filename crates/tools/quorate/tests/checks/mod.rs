@@ -3,6 +3,7 @@
 use crate::{ServerProcess, command};
 use base::Rng;
 use quorate_client::{Acl, AuthId, Client, Transaction, ZnodeMode};
+use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use std::collections::BTreeMap;
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -62,6 +63,9 @@ impl Fixture {
         let is_valid = log.ends_with("the configuration is valid\n");
         let doubts = [
             "does not fit",
+            "may not fit",
+            "not checked: the",
+            "watches are not checked",
             "files are not checked",
             "the log is not checked",
             "from the running server's metrics",
@@ -71,6 +75,15 @@ impl Fixture {
         assert_eq!(is_valid, !doubts.iter().any(|doubt| log.contains(doubt)), "{log}");
         let listed = String::from_utf8(output.stdout).unwrap();
         assert!(listed.lines().all(|line| line.contains('=') && line.contains(" # ")), "{listed}");
+        log
+    }
+
+    /// The output of a check, which must fail as a start does with damaged files.
+    fn refusal(&self) -> String {
+        let mut check = command(&["serve", "--check", "zoo.cfg"]);
+        let output = check.current_dir(&self.dir).output().unwrap();
+        let log = String::from_utf8(output.stderr).unwrap();
+        assert!(output.status.code() == Some(1) && !log.contains("is valid\n"), "{log}");
         log
     }
 
@@ -223,7 +236,66 @@ fn damage_in_a_journal_is_not_taken_for_a_write_in_progress() {
     let at = bytes.windows(2).position(|part| part == b"/p").unwrap();
     bytes[at] ^= 1;
     std::fs::write(segment, bytes).unwrap();
-    assert_line(&fixture.check(""), &["WARN", "the data files are not checked", "journal."]);
+    assert_line(&fixture.refusal(), &["quorate: ", "journal."]);
+}
+
+#[test]
+fn damage_in_a_log_fails_the_check_but_a_torn_tail_does_not() {
+    let mut fixture = Fixture::start(None, "");
+    let _clients = fixture.fill();
+    fixture.kill();
+    let log = fixture.dir.path().join("log/version-2/log.1");
+    let mut bytes = std::fs::read(&log).unwrap();
+    // ZooKeeper's logs have no durable mark.
+    bytes[8..16].fill(0);
+    std::fs::write(&log, &bytes[..100_000]).unwrap();
+    fixture.check("");
+    bytes[100..104].copy_from_slice(b"XXXX");
+    std::fs::write(&log, bytes).unwrap();
+    assert_line(&fixture.refusal(), &["quorate: ", "log.1: checksum mismatch"]);
+}
+
+#[test]
+fn the_last_line_says_whether_a_member_can_join() {
+    let dir = tempfile::tempdir().unwrap();
+    let authority = |name| {
+        let mut params = CertificateParams::default();
+        params.distinguished_name.push(DnType::CommonName, name);
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
+    };
+    let (ours, other) = (authority("ours"), authority("other"));
+    std::fs::write(dir.path().join("ca.pem"), ours.pem()).unwrap();
+    for (name, issuer, year) in
+        [("good", &ours, 2999), ("expired", &ours, 2020), ("foreign", &other, 2999)]
+    {
+        let mut params = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+        params.not_after = rcgen::date_time_ymd(year, 1, 1);
+        let key = KeyPair::generate().unwrap();
+        let pem = params.signed_by(&key, issuer).unwrap().pem() + &key.serialize_pem();
+        std::fs::write(dir.path().join(format!("{name}.pem")), pem).unwrap();
+    }
+    let base = "dataDir=data\nclientPort=2181\ninitLimit=5\nsyncLimit=2\nsslQuorum=true\n\
+                server.1=127.0.0.1:2888:3888\nserver.2=127.0.0.2:2888:3888\n\
+                ssl.quorum.keyStore.location=good.pem\nssl.quorum.trustStore.location=ca.pem\n";
+    let for_clients =
+        "secureClientPort=2281\nssl.trustStore.location=ca.pem\nssl.keyStore.location";
+    let unknown = "it is unknown whether the other members accept the certificate";
+    for (zoo_cfg, verdict) in [
+        (base.to_owned(), "the configuration is valid"),
+        (base.replace("good", "expired"), "but its certificate would be refused"),
+        (base.replace("good", "expired").replace("ca.pem", "expired.pem"), "is valid"),
+        (base.replace("good", "foreign"), unknown),
+        (base.replace("127.0.0.1", "0.0.0.0"), unknown),
+        (format!("{base}{for_clients}=foreign.pem"), "is valid"),
+        (format!("{base}{for_clients}=expired.pem"), "but its certificate would be refused"),
+        (format!("{base}admin.enableServer=true\nadmin.serverAddress=203.0.113.1"), "its ports"),
+    ] {
+        std::fs::write(dir.path().join("zoo.cfg"), &zoo_cfg).unwrap();
+        let mut check = command(&["serve", "--check", "zoo.cfg", "--id", "1"]);
+        let log = String::from_utf8(check.current_dir(&dir).output().unwrap().stderr).unwrap();
+        assert!(log.trim_end().ends_with(verdict), "{zoo_cfg}\n{log}");
+    }
 }
 
 #[test]
@@ -305,16 +377,17 @@ fn what_cannot_be_checked_is_named_and_changes_no_exit_code() {
         assert_line(&log, &["WARN", "not checked", &format!("add {word} to")]);
     }
     assert_line(&log, &["watches are not checked"]);
+    assert!(log.ends_with("it is unknown whether the clients fit the limits\n"), "{log}");
     assert_line(&log, &["memory: ", "add --set quorate.memoryBudget"]);
     assert_line(&fixture.check(""), &["not checked: add --running"]);
     // ZooKeeper's data does not record that it has a log.
     std::fs::remove_file(fixture.dir.path().join("data/version-2/quorate.has-log")).unwrap();
     assert_line(&fixture.check("--set dataLogDir=none"), &["WARN", "the log is not checked"]);
     fixture.kill();
-    std::fs::write(fixture.dir.path().join("data/version-2/snapshot.0"), b"damaged\0\0\0\x01/")
-        .unwrap();
     let log = fixture.check(&running);
-    assert_line(&log, &["WARN", "the data files are not checked", "snapshot.0"]);
     assert_line(&log, &["WARN", "watches and connections are not checked", &fixture.address]);
     assert_line(&log, &["needs http://", "needs --client-configuration"]);
+    std::fs::write(fixture.dir.path().join("data/version-2/snapshot.0"), b"damaged\0\0\0\x01/")
+        .unwrap();
+    assert_line(&fixture.refusal(), &["quorate: ", "snapshot.0"]);
 }

@@ -2,6 +2,7 @@
 
 use crate::peers::PeerSettings;
 use crate::settings::Settings;
+use crate::settings::certificates::wildcard_warning;
 use crate::settings::start_error::StartError;
 use crate::state::handshakes::TlsHandshakePool;
 use crate::state::ports::{self, ClientListenPort};
@@ -28,6 +29,9 @@ impl NetworkEndpoints {
         }
         let has_tls = ports.iter().any(|port| port.tls_mode != TlsMode::Plain);
         let handshakes = has_tls.then(|| TlsHandshakePool::start(&settings.config)).transpose()?;
+        if let Some(warning) = wildcard_warning(&settings.config) {
+            tracing::warn!("{warning}");
+        }
         Ok(NetworkEndpoints { address, ports, handshakes, peers: settings.peer_settings()? })
     }
 }

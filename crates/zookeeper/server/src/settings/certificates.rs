@@ -1,9 +1,65 @@
-//! Loads the TLS configuration for connections between members.
+//! Loads the TLS configuration for connections between members, and predicts whether they accept
+//! this member's certificate.
 
 use crate::peers::{PeerTlsConfig, member_hosts};
 use crate::settings::start_error::StartError;
-use config::{EnsembleConfig, QuorumTlsMode, TlsConfig};
+use config::{Config, EnsembleConfig, QuorumTlsMode, TlsConfig};
 use std::sync::{Arc, Mutex};
+use tls::OwnCertificateError;
+
+/// A problem with a certificate that does not keep the server from starting.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum CertificateWarning {
+    /// Peers refuse the certificate in the key store with this setting.
+    #[error("the certificate in {0} has expired or is not valid yet: replace it")]
+    OutsideValidity(&'static str),
+    /// The member's own trust store refuses its certificate, for this reason.
+    #[error(
+        "ssl.quorum.trustStore.location does not accept this member's certificate, so it is \
+         unknown whether the other members do: they must trust its CA ({0})"
+    )]
+    Unverified(String),
+    /// The line of the member with this id does not have the host that the others expect.
+    #[error(
+        "server.{0} has a wildcard address, so it is unknown whether the other members accept \
+         this member's certificate: it must be valid for the host that they list"
+    )]
+    WildcardAddress(u64),
+}
+
+/// Why the other members may refuse this member's certificate.
+pub(super) fn member_warnings(config: &Config) -> Vec<CertificateWarning> {
+    if config.ensemble.is_none() || config.tls.between_servers == QuorumTlsMode::Plain {
+        return Vec::new();
+    }
+    let mut warnings = Vec::from_iter(wildcard_warning(config));
+    match tls::verify_own_certificate(&config.tls.servers.options) {
+        Ok(()) => {}
+        Err(OwnCertificateError::OutsideValidity) => {
+            warnings.push(CertificateWarning::OutsideValidity("ssl.quorum.keyStore.location"));
+        }
+        Err(OwnCertificateError::Unverified(cause)) => {
+            warnings.push(CertificateWarning::Unverified(cause));
+        }
+    }
+    warnings
+}
+
+/// The warning for a member that cannot check the name in its certificate.
+pub(crate) fn wildcard_warning(config: &Config) -> Option<CertificateWarning> {
+    let ensemble = config.ensemble.as_ref()?;
+    let checks_names = config.tls.between_servers != QuorumTlsMode::Plain
+        && config.tls.servers.options.check_server_name;
+    if checks_names && has_wildcard_address(ensemble) {
+        return Some(CertificateWarning::WildcardAddress(ensemble.me.0));
+    }
+    None
+}
+
+fn has_wildcard_address(ensemble: &EnsembleConfig) -> bool {
+    let Some(own) = ensemble.committed.server(ensemble.me.0.cast_signed()) else { return false };
+    own.addresses().iter().any(|address| address.quorum().is_wildcard())
+}
 
 /// The TLS configuration for connections between members; `None` if all are plaintext.
 pub(super) fn load_peer_tls(
@@ -20,7 +76,7 @@ pub(super) fn load_peer_tls(
     let options = certificates.options.clone();
     let key = connects.then(|| tls::Client::open(options.clone())).transpose()?;
     let server = tls::Server::open(options)?;
-    if certificates.options.check_server_name {
+    if certificates.options.check_server_name && !has_wildcard_address(ensemble) {
         check_own_name(&server, ensemble)?;
     }
     Ok(Some(Arc::new(PeerTlsConfig {
@@ -38,13 +94,6 @@ pub(super) fn load_peer_tls(
 fn check_own_name(server: &tls::Server, ensemble: &EnsembleConfig) -> Result<(), StartError> {
     let me = ensemble.me.0;
     let Some(own) = ensemble.committed.server(me.cast_signed()) else { return Ok(()) };
-    if own.addresses().iter().any(|address| address.quorum().is_wildcard()) {
-        tracing::warn!(
-            "server.{me} has a wildcard address, so it is unknown whether the other members accept \
-             this member's certificate: it must be valid for the host that they list"
-        );
-        return Ok(());
-    }
     if own.addresses().iter().any(|address| server.is_valid_for_member(&address.host)) {
         return Ok(());
     }
@@ -75,14 +124,15 @@ mod tests {
     fn a_member_whose_certificate_is_for_another_host_does_not_start() {
         let authority = TestCa::new();
         let wrong = member(&authority, "127.0.0.2", "");
-        assert!(matches!(check_startup(&wrong)[..], [StartError::CertificateName { me: 1, .. }]));
+        let errors = check_startup(&wrong).errors;
+        assert!(matches!(errors[..], [StartError::CertificateName { me: 1, .. }]));
         let options = crate::Options { workers: 1, version: String::new(), dialer: None };
         let error = crate::Server::start(wrong, options).err().unwrap();
         assert!(error.to_string().contains(OPT_OUT), "{error}");
         for (host, line) in
             [("127.0.0.1", ""), ("localhost", ""), ("0.0.0.0", ""), ("127.0.0.2", OPT_OUT)]
         {
-            let errors = check_startup(&member(&authority, host, line));
+            let errors = check_startup(&member(&authority, host, line)).errors;
             assert!(errors.is_empty(), "{host}: {errors:?}");
         }
     }

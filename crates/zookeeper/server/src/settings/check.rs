@@ -2,6 +2,7 @@
 //! changing its data.
 
 use crate::settings::Settings;
+use crate::settings::certificates::{self, CertificateWarning};
 use crate::settings::configuration;
 use crate::settings::engine;
 use crate::settings::missing_data;
@@ -12,11 +13,20 @@ use rustix::fs::{Access, access};
 use std::io;
 use std::path::{Path, PathBuf};
 use storage::{LockError, StdDisk};
+use tls::OwnCertificateError;
+
+/// What [`check_startup`] has found.
+#[derive(Debug)]
+pub struct StartupCheck {
+    /// Every reason why the server would not start.
+    pub errors: Vec<StartError>,
+    /// Why members or clients may refuse a server that has started.
+    pub certificates: Vec<CertificateWarning>,
+}
 
 /// Reads the key stores, keytabs and keyrings of a configuration, and checks its directories.
-/// Returns every error.
 #[must_use]
-pub fn check_startup(config: &Config) -> Vec<StartError> {
+pub fn check_startup(config: &Config) -> StartupCheck {
     let mut settings = Settings::new(config.clone(), String::new());
     let client_tls = check_client_tls(config);
     let dirs = dirs_to_check(&settings);
@@ -37,13 +47,25 @@ pub fn check_startup(config: &Config) -> Vec<StartError> {
             errors.push(LockError::Unusable { path: dir, source }.into());
         }
     }
-    errors
+    let mut certificates = certificates::member_warnings(&settings.config);
+    // The trust store is for the clients' certificates, so it need not accept the server's.
+    if has_client_tls(config)
+        && tls::verify_own_certificate(&config.tls.clients.options)
+            == Err(OwnCertificateError::OutsideValidity)
+    {
+        certificates.push(CertificateWarning::OutsideValidity("ssl.keyStore.location"));
+    }
+    StartupCheck { errors, certificates }
+}
+
+fn has_client_tls(config: &Config) -> bool {
+    let mut ports = std::iter::once(&config.listen).chain(&config.tls.listen);
+    ports.any(|port| port.tls_mode != TlsMode::Plain)
 }
 
 /// Reads the key stores for clients, if any port uses TLS.
 fn check_client_tls(config: &Config) -> Result<(), StartError> {
-    let mut ports = std::iter::once(&config.listen).chain(&config.tls.listen);
-    if ports.any(|port| port.tls_mode != TlsMode::Plain) {
+    if has_client_tls(config) {
         tls::Server::open(config.tls.clients.options.clone())?;
     }
     Ok(())
