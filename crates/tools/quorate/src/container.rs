@@ -16,11 +16,11 @@ use crate::config_sources::env_variable;
 use crate::own_binary;
 use crate::serve::to_exit_code;
 use clap::Args;
-use config::ConfigSources;
+use config::{ConfigSources, properties};
 use std::ffi::OsString;
 use std::fs;
 use std::io::{self, Write};
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, lchown};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown, lchown};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
@@ -52,7 +52,12 @@ impl Arguments {
     fn unprivileged_user(&self) -> Option<&str> {
         let program = self.command.first().and_then(|it| Path::new(it).file_name()?.to_str());
         let is_ours = program.is_none_or(|name| OWN_PROGRAMS.contains(&name));
-        self.user.as_deref().or((is_ours || self.id_from_hostname).then_some("zookeeper"))
+        self.user.as_deref().or((is_ours || self.id_from_hostname).then_some(DEFAULT_USER))
+    }
+
+    /// The user as which a command that stays root probably starts the server.
+    fn server_user(&self) -> Option<UnixUser> {
+        user_named(self.user.as_deref().unwrap_or(DEFAULT_USER))
     }
 
     /// Whether the command is known to run a server with the container's `zoo.cfg`.
@@ -113,13 +118,17 @@ fn prepare_container(arguments: &Arguments) -> Result<Command, String> {
         return as_user(user, &places);
     }
     let config = places.config.join("zoo.cfg");
-    write_if_missing(&config, &generate_zoo_cfg(&env_variable))?;
+    let zoo_cfg = generate_zoo_cfg(&env_variable);
+    let has_secrets = properties::without_secrets(zoo_cfg.as_bytes()) != zoo_cfg;
+    let readers =
+        if has_secrets { Readers::GroupAnd(arguments.server_user()) } else { Readers::All };
+    write_if_missing(&config, &zoo_cfg, readers)?;
     let id = if arguments.id_from_hostname {
         server_id_from_host_name(&platform::host_name(), arguments.first_id)?
     } else {
         variable_or_default(&env_variable, "ZOO_MY_ID", "1")
     };
-    write_if_missing(&places.data.join("myid"), &format!("{id}\n"))?;
+    write_if_missing(&places.data.join("myid"), &format!("{id}\n"), Readers::All)?;
     let Some((program, words)) = arguments.command.split_first() else {
         let config = selected_config(config);
         warn_about_ignored_settings(&config, config.parent().unwrap_or(&places.config));
@@ -307,15 +316,25 @@ fn ordinal_of(name: &str) -> Option<u32> {
     name.rsplit_once('-')?.1.parse().ok()
 }
 
-fn write_if_missing(path: &Path, text: &str) -> Result<(), String> {
+/// Who may read a new file. A command or a later container can start the server as any user.
+#[derive(Clone, Copy)]
+enum Readers {
+    All,
+    GroupAnd(Option<UnixUser>),
+}
+
+fn write_if_missing(path: &Path, text: &str, readers: Readers) -> Result<(), String> {
     let write = || {
         if path.exists() {
             return Ok(());
         }
         path.parent().map_or(Ok(()), fs::create_dir_all)?;
-        // `zoo.cfg` may have passwords, and the umask belongs to the user's command.
+        let Readers::GroupAnd(user) = readers else { return fs::write(path, text) };
+        // The umask belongs to the user's command, so it does not exclude other users.
         let mut file =
             fs::File::options().write(true).create(true).truncate(true).mode(0o660).open(path)?;
+        // Only root can do this. Any other user is usually the server's own.
+        let _ = fchown(&file, user.map(|user| user.id), None);
         file.write_all(text.as_bytes())
     };
     write().map_err(|error: io::Error| format!("{}: {error}", path.display()))
@@ -364,6 +383,7 @@ fn chown_recursively(path: &Path, user: UnixUser) -> io::Result<()> {
     Ok(())
 }
 
+const DEFAULT_USER: &str = "zookeeper";
 const CONFIG_DIR: &str = "/conf";
 const DATA_DIR: &str = "/data";
 const DATA_LOG_DIR: &str = "/datalog";

@@ -65,6 +65,17 @@ fn the_command_of_a_lock_inherits_the_users_umask() {
     assert_eq!(mode_of(&dir.path().join("file")), 0o644);
 }
 
+#[test]
+fn any_user_can_read_a_containers_files_unless_they_have_a_secret() {
+    for (extra, mode) in [("snapCount=9", 0o644), ("ssl.keyStore.password=x", 0o640)] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut container = quorate(dir.path(), "022", "container true");
+        container.envs([("ZOO_CONF_DIR", "c"), ("ZOO_DATA_DIR", "d"), ("ZOO_CFG_EXTRA", extra)]);
+        assert!(container.status().unwrap().success());
+        assert_eq!(["c/zoo.cfg", "d/myid"].map(|it| mode_of(&dir.path().join(it))), [mode, 0o644]);
+    }
+}
+
 #[cfg(feature = "registry")]
 #[test]
 fn an_agent_closes_its_state_to_others() {

@@ -3,7 +3,7 @@
 
 use std::fs;
 use std::net::TcpListener;
-use std::os::unix::fs::{MetadataExt, symlink};
+use std::os::unix::fs::symlink;
 use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
@@ -188,5 +188,4 @@ fn container_writes_its_files_once_and_runs_the_command() {
     assert_eq!(run("500", &["echo", "-n", "done"]), "done");
     assert_eq!(run("600", &["cat", dir.path("d/myid").to_str().unwrap()]), "7\n");
     assert!(fs::read_to_string(dir.path("c/zoo.cfg")).unwrap().contains("\ntickTime=500\n"));
-    assert_eq!(fs::metadata(dir.path("c/zoo.cfg")).unwrap().mode() & 0o007, 0);
 }
