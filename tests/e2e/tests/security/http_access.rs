@@ -158,6 +158,11 @@ fn only_a_configured_credential_lets_a_proxied_client_touch_data() -> Result<()>
         ask(admin, "GET", &format!("/commands/{command}"), &head, &[])
     };
     check_admin_access(|head, command| Ok(proxied(admin, head, command)?.status))?;
+    let error = |admin, head: &str| -> Result<String> {
+        Ok(String::from_utf8_lossy(&proxied(admin, head, "snapshot")?.body).into_owned())
+    };
+    ensure!(error(admin, ANY)?.contains("are not the superuser's"));
+    ensure!(!error(admin, "")?.contains("are not the superuser's"));
     // While `/` is open, any client can do this.
     let claim = "setAcl / digest:any:r/5UaRiHdnRoYXWMSTGK5Km4t54=:cdrwa";
     ensure!(run(dir.path(), &format!("shell --server {} {claim}", server.address()))? == Ok(()));
@@ -166,6 +171,9 @@ fn only_a_configured_credential_lets_a_proxied_client_touch_data() -> Result<()>
     let tokens = format!("quorate.http.tokenFile={}", dir.path().join("tokens").display());
     let (_server, [admin, _]) = server_with_ports(&[tokens])?;
     wait_until("the server is ready", || Ok(ask(admin, "GET", "/readyz", "", &[])?.status == 200))?;
+    for head in ["Authorization: Bearer first\r\n", "X-Quorate-Token: first\r\n"] {
+        ensure!(error(admin, head)?.contains("`X-Quorate-Token: TOKEN`, and `Authorization: ip`"));
+    }
     for command in ["snapshot", "dump"] {
         let head = format!("{ANY}X-Quorate-Token: first\r\n");
         ensure!(proxied(admin, &head, command)?.status == 200, "{command}");
@@ -189,7 +197,7 @@ fn only_a_configured_credential_lets_another_host_touch_data() -> Result<()> {
         ensure!(ask(admin, "GET", "/readyz", "", &[])?.status == 200);
         ensure!(run(dir.path(), &format!("ensemble status --admin {admin}"))? == Ok(()));
         let backup = format!("backup file --admin {admin}");
-        is_refused(dir.path(), &backup, "superuser")?;
+        is_refused(dir.path(), &backup, "quorate.http.tokenFile: give one of them")?;
         let top = quorate_command("top")?.args(["--once", &format!("--admin={admin}")]).output()?;
         ensure!(String::from_utf8_lossy(&top.stdout).contains("superuser"), "{top:?}");
         for line in [backup, format!("top --once --admin {admin}")] {

@@ -27,6 +27,8 @@ const SNAPSHOT_TIME_MAX: Duration = Duration::from_secs(3600);
 /// The authentication scheme to use if no identity is given. It identifies the client by its IP
 /// address, which is sufficient on loopback or with a token, if the root has an open ACL.
 const IDENTITY_DEFAULT: &str = "ip";
+/// ZooKeeper's error for an identity that lacks a permission on `/`.
+const ACL_REFUSAL: &str = "Not authorized";
 
 /// Requests snapshots until one holds the exact state after a transaction. If none does, returns
 /// the last one. The temporary file is stored in `dir`.
@@ -92,10 +94,13 @@ fn explain_failure(status: StatusCode, refusal: Option<PortRefusal>, body: &str)
     let advice = match status {
         _ if refusal == Some(PortRefusal::Token) => "give a valid token in --token-file",
         _ if refusal == Some(PortRefusal::Host) => body.trim_end(),
+        // The server has listed the credentials that it accepts from other hosts.
+        StatusCode::FORBIDDEN if !matches!(said, "" | ACL_REFUSAL) => {
+            "give one of them in --auth-file, --tls-cert or --token-file, or use --local on the \
+             server's host"
+        }
         StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => {
-            "give an administrator of / in --auth-file. From another host, Quorate also needs \
-             --token-file or a client certificate, unless that is the superuser with the right \
-             password. Or use --local on the server's host"
+            "give an identity that has all permissions on / in --auth-file"
         }
         StatusCode::SERVICE_UNAVAILABLE => "admin.snapshot.enabled is false on this server",
         // Quorate always gives the reason.

@@ -54,15 +54,35 @@ pub(crate) fn check_origin(
     if is_local || peer.subject.is_some() {
         return Ok(());
     }
+    let mut reason = "Except on loopback, this command needs the superuser's password, a client \
+                      certificate, or a token of quorate.http.tokenFile"
+        .to_owned();
     if let Some(asker) = RequestCredentials::from_headers(headers, peer.clone())
         && let Some(remote) = asker.parse_credentials()
-        && server_ref.handle().is_some_and(|handle| handle.is_superuser(remote))
     {
+        if remote.scheme == "digest" {
+            reason.insert_str(0, "This user and password are not the superuser's. ");
+        }
+        if server_ref.handle().is_some_and(|handle| handle.is_superuser(remote)) {
+            return Ok(());
+        }
+    }
+    Err(CommandResponse::error(command, StatusCode::FORBIDDEN, &reason))
+}
+
+/// Checks that a request with a valid token also names an identity for the ACL of `/`. Returns the
+/// error response if it does not.
+pub(crate) fn check_identity_beside_token(
+    asker: Option<&RequestCredentials>,
+    command: &str,
+) -> Result<(), CommandResponse> {
+    let is_token = |remote: AdminCaller<'_>| remote.scheme.eq_ignore_ascii_case("bearer");
+    if asker.is_some_and(|asker| !asker.parse_credentials().is_some_and(is_token)) {
         return Ok(());
     }
-    let reason = "Except on loopback, this command needs the superuser's password, a client \
-                  certificate, or a token of quorate.http.tokenFile";
-    Err(CommandResponse::error(command, StatusCode::FORBIDDEN, reason))
+    let reason = "This command also needs an identity: send `X-Quorate-Token: TOKEN`, and \
+                  `Authorization: ip` or `Authorization: digest USER:PASSWORD`";
+    Err(CommandResponse::error(command, StatusCode::UNAUTHORIZED, reason))
 }
 
 /// Checks that the client has all permissions on `/`. Returns the error response if it does not.

@@ -105,6 +105,12 @@ async fn handle_command(
     }
     let asker = RequestCredentials::from_headers(request.headers(), peer);
     if command.needs_authorization()
+        && state.has_tokens
+        && let Err(response) = access::check_identity_beside_token(asker.as_ref(), name)
+    {
+        return response.into_response();
+    }
+    if command.needs_authorization()
         && let Err(response) = access::check_root_permissions(server_ref, asker.as_ref(), name)
     {
         return response.into_response();
