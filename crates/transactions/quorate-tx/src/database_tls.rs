@@ -1,5 +1,8 @@
-//! TLS for connections to PostgreSQL, and the trusted CAs.
+//! TLS for connections to PostgreSQL, and the trusted CAs of both databases.
 
+use crate::ResourceFailure;
+use crate::pool::DatabaseError;
+use rustls::pki_types::CertificateDer;
 use rustls::{ClientConfig, RootCertStore};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -61,15 +64,37 @@ pub(crate) fn tls_config(root: Option<&Path>) -> Result<ClientConfig, String> {
     }
 }
 
-/// Adds the remedy to the text of an error, if the database has a private CA. Other clients do not
-/// verify the certificate with `require`, so a URL that works with them often names no CA.
-pub(crate) fn with_certificate_advice(error: String) -> String {
+/// The usable CAs of the operating system, or of `SSL_CERT_FILE` and `SSL_CERT_DIR`.
+pub(crate) fn system_roots() -> Vec<CertificateDer<'static>> {
+    let mut roots = rustls_native_certs::load_native_certs().certs;
+    roots.retain(|root| RootCertStore::empty().add(root.clone()).is_ok());
+    roots
+}
+
+/// Adds the remedy to an error, if the database's certificate is not trusted. Other clients do not
+/// verify it with `require`, so a URL that works with them often has no `ca_file`.
+pub(crate) fn with_certificate_advice(
+    mut error: DatabaseError,
+    ca_file: Option<&Path>,
+) -> DatabaseError {
     // The database libraries keep only the text of the TLS library's error.
-    if error.contains("UnknownIssuer") {
-        return format!("{error}: name the database's CA in the URL, with sslrootcert=FILE");
+    let causes = ["UnknownIssuer", "BadSignature", CA_AS_SERVER_CERTIFICATE];
+    if let ResourceFailure::Unclear(text) = &mut error.failure
+        && causes.iter().any(|cause| text.contains(cause))
+    {
+        *text = match ca_file {
+            Some(file) => format!("{text}: {} lacks the database's CA", file.display()),
+            None => format!(
+                "{text}: name the database's CA, or its self-signed certificate, in the URL with \
+                 sslrootcert=FILE"
+            ),
+        };
     }
     error
 }
+
+/// The TLS library's error for what `openssl req -x509` creates by default.
+pub(crate) const CA_AS_SERVER_CERTIFICATE: &str = "CaUsedAsEndEntity";
 
 /// The file may hold a database's own certificate, which must not be trusted as an issuer.
 fn options_trusting(path: &Path) -> Options {
@@ -94,7 +119,7 @@ fn split_query(url: &str) -> (&str, &str) {
 
 fn config_with_system_roots() -> Result<ClientConfig, rustls::Error> {
     let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    roots.add_parsable_certificates(system_roots());
     let builder = ClientConfig::builder_with_provider(Arc::new(tls::cryptography()));
     let builder = builder.with_safe_default_protocol_versions()?;
     Ok(builder.with_root_certificates(roots).with_no_client_auth())

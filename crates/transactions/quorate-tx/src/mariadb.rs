@@ -42,6 +42,7 @@ use dialect::{
 use handle::BranchStage;
 use mysql_async::{Conn, Opts, OptsBuilder};
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -62,6 +63,7 @@ struct MariaDbDriver {
     name: String,
     options: Opts,
     is_tls_optional: bool,
+    ca_file: Option<PathBuf>,
     /// When the server last turned out to have no usable TLS.
     tls_failed_at: Mutex<Option<Instant>>,
     identity: CachedServerValue,
@@ -105,7 +107,7 @@ impl MariaDb {
         connections_max: usize,
     ) -> Result<MariaDb, SetupError> {
         let name = validate_resource_name(name)?;
-        let MariaDbUrl { options, is_tls_optional } =
+        let MariaDbUrl { options, is_tls_optional, ca_file } =
             MariaDbUrl::parse(url).map_err(|text| SetupError::Parameters(name.clone(), text))?;
         // Without autocommit a connection cannot finish a detached branch.
         let setup = setup.iter().chain(&["SET autocommit = 1"]).map(|line| (*line).to_owned());
@@ -113,6 +115,7 @@ impl MariaDb {
             name,
             options: OptsBuilder::from_opts(options).setup(setup.collect()).into(),
             is_tls_optional,
+            ca_file,
             tls_failed_at: Mutex::new(None),
             identity: CachedServerValue::default(),
             has_non_transactional_tables: AtomicBool::new(false),

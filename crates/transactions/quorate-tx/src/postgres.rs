@@ -20,6 +20,7 @@ use crate::{
 };
 use atomic_commit::Outcome;
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -42,6 +43,7 @@ struct PostgresDriver {
     config: Config,
     /// The TLS settings. They verify the server only if `config` requires encryption.
     tls: MakeRustlsConnect,
+    ca_file: Option<PathBuf>,
     /// Statements to run on each new connection.
     setup: String,
     identity: CachedServerValue,
@@ -117,6 +119,7 @@ impl Postgres {
             name,
             config,
             tls,
+            ca_file: parameters.root,
             setup: setup.to_owned(),
             identity: CachedServerValue::default(),
             is_other_database: CachedServerValue::default(),

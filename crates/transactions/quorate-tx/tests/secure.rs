@@ -29,6 +29,17 @@ impl Certificate {
         Certificate { pem: certificate.pem(), key: key.serialize_pem(), root }
     }
 
+    /// What `openssl req -x509` creates: a certificate that is its own CA.
+    fn self_signed() -> Certificate {
+        let key = KeyPair::generate().unwrap();
+        let mut params = CertificateParams::new(vec!["localhost".to_owned()]).unwrap();
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        let pem = params.self_signed(&key).unwrap().pem();
+        let root = NamedTempFile::new().unwrap();
+        std::fs::write(&root, &pem).unwrap();
+        Certificate { pem, key: key.serialize_pem(), root }
+    }
+
     fn parameter(&self) -> String {
         format!("sslrootcert={}", self.root.path().display())
     }
@@ -91,7 +102,8 @@ async fn postgres_uses_tls_by_default_and_verifies_on_request() {
         ("localhost", "sslmode=prefer", Ok(true)),
         ("localhost", "sslmode=allow", Ok(true)),
         ("localhost", "sslmode=disable", Ok(false)),
-        ("localhost", "sslmode=require", Err("certificate")),
+        ("localhost", "sslmode=require", Err("with sslrootcert=FILE")),
+        ("localhost", &other_root.parameter(), Err("lacks the database's CA")),
         ("localhost", &root, Ok(true)),
         ("127.0.0.1", &format!("sslmode=verify-ca&{root}"), Ok(true)),
         ("127.0.0.1", &format!("sslmode=verify-ca&{}", other_root.parameter()), Err("certificate")),
@@ -101,6 +113,16 @@ async fn postgres_uses_tls_by_default_and_verifies_on_request() {
         check(&format!("postgres://postgres@{host}:{port}/postgres?{query}"), expected).await;
     }
     check(&format!("hostaddr=127.0.0.1 port={port} user=postgres"), Ok(true)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs databases"]
+async fn the_advice_for_a_self_signed_certificate_works() {
+    let certificate = Certificate::self_signed();
+    let (_server, port) = listen(postgres_with_tls(&certificate, &[]));
+    let url = format!("postgres://postgres@localhost:{port}/postgres?sslmode=require");
+    check(&url, Err("with sslrootcert=FILE")).await;
+    check(&format!("{url}&{}", certificate.parameter()), Ok(true)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -125,7 +147,7 @@ async fn postgres_falls_back_to_plain_text_unless_tls_is_required() {
 #[ignore = "needs databases"]
 async fn mariadb_uses_tls_by_default_and_verifies_on_request() {
     let certificate = Certificate::new();
-    let root = certificate.parameter();
+    let (root, other_root) = (certificate.parameter(), Certificate::new());
     let (plain, plain_port) =
         listen(DatabaseServer::new(DatabaseKind::MariaDb, &["--skip-ssl"]).unwrap());
     let crt = plain.write_data_file("server.crt", &certificate.pem).unwrap();
@@ -142,6 +164,8 @@ async fn mariadb_uses_tls_by_default_and_verifies_on_request() {
         (port, "ssl-mode=DISABLED", Ok(false)),
         (port, "ssl-mode=REQUIRED", Err("certificate")),
         (port, "require_ssl=true", Err("certificate")),
+        (port, "sslrootcert=system", Err("with sslrootcert=FILE")),
+        (port, &other_root.parameter(), Err("lacks the database's CA")),
         (port, &root, Ok(true)),
         (port, &format!("ssl-mode=VERIFY_IDENTITY&{root}"), Ok(true)),
         (plain_port, "", Ok(false)),

@@ -6,7 +6,7 @@ use super::dialect::{
 };
 use super::{MariaDbConnection, MariaDbDriver, identity, tables, variable_value};
 use crate::ResourceFailure;
-use crate::database_tls::with_certificate_advice;
+use crate::database_tls::{CA_AS_SERVER_CERTIFICATE, with_certificate_advice};
 use crate::pool::{DatabaseDriver, DatabaseError, TextRows};
 use futures_core::future::BoxFuture;
 use mysql_async::prelude::Queryable;
@@ -20,7 +20,8 @@ impl DatabaseDriver for MariaDbDriver {
 
     fn connect(&self) -> BoxFuture<'_, Result<MariaDbConnection, DatabaseError>> {
         Box::pin(async {
-            let conn = self.open_with_fallback().await.map_err(|error| classify_error(&error))?;
+            let conn =
+                self.open_with_fallback().await.map_err(|error| self.connect_error(&error))?;
             let mut connection = MariaDbConnection {
                 conn,
                 idle_limit: 0,
@@ -114,6 +115,18 @@ impl MariaDbDriver {
         }
         result
     }
+
+    fn connect_error(&self, error: &Error) -> DatabaseError {
+        // Unlike PostgreSQL's, this driver refuses such a certificate even if `sslrootcert` has it.
+        if error.to_string().contains(CA_AS_SERVER_CERTIFICATE) {
+            let text = format!(
+                "{error}: give the database a certificate with basicConstraints CA:FALSE, and name \
+                 it or its CA in the URL with sslrootcert=FILE"
+            );
+            return DatabaseError { code: String::new(), failure: ResourceFailure::Unclear(text) };
+        }
+        with_certificate_advice(classify_error(error), self.ca_file.as_deref())
+    }
 }
 
 fn is_tls_failure(error: &Error) -> bool {
@@ -143,7 +156,7 @@ fn classify_error(error: &Error) -> DatabaseError {
     let Error::Server(error) = error else {
         return DatabaseError {
             code: String::new(),
-            failure: ResourceFailure::Unclear(with_certificate_advice(error.to_string())),
+            failure: ResourceFailure::Unclear(error.to_string()),
         };
     };
     let mut text = format!("{} ({})", error.message, error.code);

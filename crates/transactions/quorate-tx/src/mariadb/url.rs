@@ -3,6 +3,7 @@
 //!
 //! Invariant: no error contains a part of the password.
 
+use crate::database_tls::system_roots;
 use crate::is_name;
 use mysql_async::{Opts, OptsBuilder, SslOpts, UrlError};
 use std::path::PathBuf;
@@ -12,6 +13,8 @@ pub(super) struct MariaDbUrl {
     pub(super) options: Opts,
     /// Whether a connection may be plain text if the server has no usable TLS.
     pub(super) is_tls_optional: bool,
+    /// The file of `sslrootcert`.
+    pub(super) ca_file: Option<PathBuf>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -32,7 +35,7 @@ impl MariaDbUrl {
             let (name, value) = parameter.split_once('=').unwrap_or((parameter, ""));
             match &*name.to_ascii_lowercase().replace(['-', '_'], "") {
                 "sslmode" => mode = Some(parse_tls_mode(value)?),
-                "sslrootcert" | "sslca" => root = Some(PathBuf::from(value)),
+                "sslrootcert" | "sslca" => root = Some(value),
                 "charset" => require_utf_8(value)?,
                 // These select how Go's driver converts the times that it has read.
                 "parsetime" | "loc" => {}
@@ -43,13 +46,14 @@ impl MariaDbUrl {
             .map_err(|error| describe_error(&error, query))?;
         let is_off = mode == Some(TlsMode::Disabled) || rest.contains(&"require_ssl=false");
         let mut tls = options.ssl_opts().cloned();
-        if let Some(root) = root {
-            let own = tls.unwrap_or_default().with_root_certs(vec![root.into()]);
-            tls = Some(own.with_disable_built_in_roots(true));
+        if root.is_some() {
+            tls = Some(tls.unwrap_or_default().with_disable_built_in_roots(true));
         }
         if mode == Some(TlsMode::Verified) {
             tls.get_or_insert_default();
         }
+        let ca_file = root.filter(|root| *root != "system").map(PathBuf::from);
+        tls = tls.map(|tls| trusting(tls, ca_file.clone()));
         // The driver has no TLS on a Unix socket.
         let is_tls_optional = tls.is_none() && !is_off && options.socket().is_none();
         if is_tls_optional {
@@ -59,8 +63,16 @@ impl MariaDbUrl {
         // On this host, that path may belong to another server.
         let prefers_socket = rest.contains(&"prefer_socket=true");
         let options = OptsBuilder::from_opts(options).prefer_socket(prefers_socket).ssl_opts(tls);
-        Ok(MariaDbUrl { options: options.into(), is_tls_optional })
+        Ok(MariaDbUrl { options: options.into(), is_tls_optional, ca_file })
     }
+}
+
+/// Adds the CAs in this file, or else those of the operating system, which the driver ignores.
+fn trusting(tls: SslOpts, ca_file: Option<PathBuf>) -> SslOpts {
+    tls.with_root_certs(match ca_file {
+        Some(file) => vec![file.into()],
+        None => system_roots().iter().map(|root| root.to_vec().into()).collect(),
+    })
 }
 
 /// Accepts the names of MySQL and of PostgreSQL.
@@ -110,7 +122,7 @@ const EXPECTED_FORM: &str =
 
 #[cfg(test)]
 mod tests {
-    use super::MariaDbUrl;
+    use super::{MariaDbUrl, PathBuf, system_roots};
     use base::Rng;
 
     #[test]
@@ -126,6 +138,7 @@ mod tests {
             ("?sslMode=VERIFY_CA", "verified"),
             ("?ssl_mode=preferred&require_ssl=true", "verified"),
             ("?ssl-ca=ca.pem", "verified"),
+            ("?ssl-ca=system", "verified"),
         ] {
             let url = MariaDbUrl::parse(&format!("mysql://app:a#b@db/shop{query}")).unwrap();
             let found = match url.options.ssl_opts() {
@@ -135,6 +148,21 @@ mod tests {
             };
             assert_eq!((found, url.is_tls_optional), (expected, expected == "optional"), "{query}");
             assert_eq!((url.options.pass(), url.options.db_name()), (Some("a#b"), Some("shop")));
+        }
+    }
+
+    #[test]
+    fn the_systems_cas_are_trusted_unless_a_file_is_named() {
+        let of_system = Vec::from_iter(system_roots().iter().map(|root| root.to_vec().into()));
+        for (query, roots) in [
+            ("sslrootcert=system", &of_system),
+            ("ssl-ca=system", &of_system),
+            ("ssl-mode=REQUIRED", &of_system),
+            ("require_ssl=true", &of_system),
+            ("ssl-ca=ca.pem", &vec![PathBuf::from("ca.pem").into()]),
+        ] {
+            let url = MariaDbUrl::parse(&format!("mysql://db/shop?{query}")).unwrap();
+            assert!(url.options.ssl_opts().unwrap().root_certs() == roots, "{query}");
         }
     }
 

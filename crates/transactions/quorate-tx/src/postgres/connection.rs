@@ -26,7 +26,8 @@ impl DatabaseDriver for PostgresDriver {
 
     fn connect(&self) -> BoxFuture<'_, Result<PostgresConnection, DatabaseError>> {
         Box::pin(async {
-            let client = self.open_with_fallback().await?;
+            let advise = |error| with_certificate_advice(error, self.ca_file.as_deref());
+            let client = self.open_with_fallback().await.map_err(advise)?;
             let mut on = PostgresConnection { client, is_direct: false, is_write_protected: false };
             if !self.setup.is_empty() {
                 Self::run(&mut on, &self.setup).await?;
@@ -129,7 +130,7 @@ fn classify_error(error: &tokio_postgres::Error) -> DatabaseError {
     let Some(reason) = error.as_db_error() else {
         return DatabaseError {
             code: String::new(),
-            failure: ResourceFailure::Unclear(with_certificate_advice(error_chain(error))),
+            failure: ResourceFailure::Unclear(error_chain(error)),
         };
     };
     let code = reason.code().code();
