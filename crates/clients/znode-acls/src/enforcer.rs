@@ -75,7 +75,11 @@ async fn wanted_acl(subtree: &ProtectedSubtree, client: &Client) -> Result<Vec<A
         // A certificate usually names one host, so it would lock out the next host.
         acl.retain(|entry| entry.id.scheme != "x509");
         if acl.is_empty() {
-            tracing::warn!(root, "the znodes stay open: a certificate needs an explicit ACL");
+            tracing::warn!(
+                root,
+                "the znodes stay open: a certificate needs an ACL in {}",
+                subtree.acl_setting
+            );
         }
         return Ok(acl);
     }
@@ -93,7 +97,7 @@ async fn wanted_acl(subtree: &ProtectedSubtree, client: &Client) -> Result<Vec<A
         Ok((acl, _)) if acl.iter().any(|entry| entry.perms == perms::ALL) => Ok(acl),
         Ok(_) | Err(Error::NoAuth | Error::Refused(ErrorCode::InvalidAcl)) => {
             let why = "it is invalid, or does not give this process all permissions";
-            tracing::error!(root, "the configured ACL for the znodes is not applied: {why}");
+            tracing::error!(root, "the ACL in {} is not applied: {why}", subtree.acl_setting);
             Ok(Vec::new())
         }
         Err(error) => Err(error),
@@ -172,7 +176,8 @@ impl AclEnforcer<'_> {
                     root = self.subtree.root,
                     others = ?others.iter().take(5).collect::<Vec<_>>(),
                     "the znodes keep their ACLs until these processes run this release with this \
-                     login, or {gone}; to protect them now, configure an ACL"
+                     login, or {gone}; to protect them now, set {}",
+                    self.subtree.acl_setting
                 );
             }
             return Ok(false);

@@ -18,10 +18,12 @@ mod awaited_processes;
 mod enforcer;
 mod open_secrets;
 mod setting;
+mod skip_acl;
 #[cfg(test)]
 mod tests;
 
 pub use setting::parse_entry;
+pub use skip_acl::are_acls_skipped;
 
 use quorate_client::{
     Acl, AuthId, Client, Error, ErrorCode, Properties, ZnodeMode, if_there, perms,
@@ -50,6 +52,8 @@ pub struct ProtectedSubtree {
     pub is_required: bool,
     /// The ACL that the operator wants. Empty for the one that admits this process's logins.
     pub acl: Vec<Acl>,
+    /// The name of the setting for `acl`, for advice in the log.
+    pub acl_setting: &'static str,
 }
 
 impl ProtectedSubtree {

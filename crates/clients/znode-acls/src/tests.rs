@@ -17,6 +17,7 @@ fn subtree(acl: &[&str]) -> ProtectedSubtree {
         may_protect: true,
         is_required: false,
         acl: acl.iter().map(|entry| parse_entry(entry).unwrap()).collect(),
+        acl_setting: "--acl",
     }
 }
 

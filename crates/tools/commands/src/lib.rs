@@ -24,9 +24,23 @@ fn report_failure(error: anyhow::Error) -> ExitCode {
 }
 
 fn print_error(error: &anyhow::Error) {
-    let is_login = error.chain().any(|cause| cause.downcast_ref() == Some(&Error::AuthFailed));
-    let advice = if is_login { LOGIN_ADVICE } else { "" };
-    eprintln!("quorate: {error:#}{advice}");
+    let advice = if is_caused_by(error, &Error::AuthFailed) { LOGIN_ADVICE } else { "" };
+    eprintln!("quorate: {}{advice}", describe_error(error));
+}
+
+fn is_caused_by(error: &anyhow::Error, cause: &Error) -> bool {
+    error.chain().any(|it| it.downcast_ref() == Some(cause))
+}
+
+/// An error and its causes. Some errors end with the text of their cause, which is not repeated.
+fn describe_error(error: &anyhow::Error) -> String {
+    let mut text = error.to_string();
+    for cause in error.chain().skip(1).map(ToString::to_string) {
+        if !text.ends_with(&cause) {
+            text = format!("{text}: {cause}");
+        }
+    }
+    text
 }
 
 const LOGIN_ADVICE: &str = "; the server rejects a scheme or credentials in --auth-file, or \

@@ -16,8 +16,8 @@ use anyhow::{Context, Result, anyhow, ensure};
 use bulk::{RestoredArguments, SelectionFlags};
 use clap::{Args, Subcommand};
 use databases::ConfiguredDatabases;
-use operate::TxOperatorCommands;
-use quorate_tx::{Coordinator, CoordinatorBuilder, CoordinatorSession};
+use operate::{ToolAccess, TxOperatorCommands};
+use quorate_tx::{Coordinator, CoordinatorBuilder};
 use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -211,15 +211,20 @@ impl TxConnectOptions {
         &self,
         label: &str,
         policy: ServiceCallPolicy,
+        access: ToolAccess,
     ) -> Result<TxOperatorCommands> {
         let (builder, databases) = self.coordinator_builder(label, &self.access.credentials()?)?;
-        let builder = builder.sweep_every(None).keep_outcomes(Duration::ZERO);
+        let builder = match access {
+            ToolAccess::Read => builder.read_only(),
+            ToolAccess::Write => builder.sweep_every(None).keep_outcomes(Duration::ZERO),
+        };
         let coordinator = builder.start().await.with_context(|| self.server.clone())?;
         let caller = ServiceCaller::new(policy, ServiceCaller::CALLS_MAX);
         let calls = TccResource::new(coordinator.session(), caller.clone());
         coordinator.add(&calls);
         let sagas = SagaRunner::new(coordinator.clone(), caller, ServiceLimits::default());
-        Ok(TxOperatorCommands { coordinator, calls, sagas, has_databases: !databases.0.is_empty() })
+        let has_databases = !databases.0.is_empty();
+        Ok(TxOperatorCommands { coordinator, calls, sagas, has_databases, access })
     }
 }
 
@@ -234,6 +239,9 @@ pub fn run(arguments: &TxArguments) -> ExitCode {
     match done {
         Ok(true) => ExitCode::SUCCESS,
         Ok(false) => ExitCode::FAILURE,
+        Err(error) if crate::is_caused_by(&error, &quorate_client::Error::NoAuth) => {
+            crate::report_failure(anyhow!("{}: {ACL_ADVICE}", crate::describe_error(&error)))
+        }
         Err(error) => crate::report_failure(error),
     }
 }
@@ -268,11 +276,10 @@ impl Command {
         if let Command::Recover { services, .. } | Command::Resolve { services, .. } = self {
             policy = services.policy()?;
         }
-        let tool = self.place().operator_tool("quorate tx", policy).await?;
+        let only_reads = matches!(self, Command::List { .. } | Command::Show { .. });
+        let access = if only_reads { ToolAccess::Read } else { ToolAccess::Write };
+        let tool = self.place().operator_tool("quorate tx", policy, access).await?;
         let result = self.operate(&tool).await;
-        if matches!((self, &result), (Command::List { .. }, Ok(true))) {
-            warn_if_root_is_unused(&tool.coordinator.session()).await;
-        }
         let has_databases = tool.has_databases;
         tool.close().await;
         let is_clean = result?;
@@ -311,19 +318,6 @@ impl Command {
     }
 }
 
-/// A mistyped root has nothing in doubt either. The commands of operators leave no lease behind.
-async fn warn_if_root_is_unused(session: &CoordinatorSession) {
-    let Ok((client, _)) = session.client(ROOT_CHECK_MAX).await else { return };
-    let root = session.root();
-    for child in [tx_layout::LEASES, tx_layout::OUTCOMES] {
-        let stat = client.exists(&format!("{root}/{child}")).await;
-        if !matches!(stat, Ok(Some(stat)) if stat.cversion == 0) {
-            return;
-        }
-    }
-    eprintln!("quorate: warning: no transaction server has used {root} yet: check --root");
-}
-
 impl StuckStepArguments {
     async fn apply(&self, tool: &TxOperatorCommands, action: StuckStepAction) -> Result<bool> {
         if let (Some(id), Some(step)) = (&self.id, &self.step) {
@@ -333,4 +327,5 @@ impl StuckStepArguments {
     }
 }
 
-const ROOT_CHECK_MAX: Duration = Duration::from_secs(5);
+const ACL_ADVICE: &str =
+    "give the login of the transaction servers in --auth-file or --client-configuration";

@@ -3,6 +3,7 @@
 
 use crate::lease::{self, CoordinatorLease, LeaseResult};
 use crate::marks::{OutcomeRetention, RetainedOutcome};
+use crate::reader;
 use crate::record::{DatabaseKey, OutcomeRecord};
 use crate::writer::{self, QueuedCommit, QueuedWrite};
 use crate::{Domain, Error};
@@ -24,9 +25,18 @@ pub(crate) struct CommitStore {
     pub(crate) root: String,
     pub(crate) label: String,
     pub(crate) retention: OutcomeRetention,
+    access: Access,
     lease: watch::Receiver<LeaseResult>,
     own_epochs: Mutex<BTreeSet<(Domain, u64)>>,
     write_queue: mpsc::UnboundedSender<QueuedWrite>,
+}
+
+/// What a process does in the ensemble.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Access {
+    ReadWrite,
+    /// See [`reader`].
+    ReadOnly,
 }
 
 pub(crate) type RecordsById = BTreeMap<GlobalTransactionId, OutcomeRecord>;
@@ -40,6 +50,7 @@ impl CommitStore {
         subtree: znode_acls::ProtectedSubtree,
         label: &str,
         retention: OutcomeRetention,
+        access: Access,
     ) -> Arc<CommitStore> {
         let (leases, lease) = watch::channel(Err(None));
         let (write_queue, written) = mpsc::unbounded_channel();
@@ -48,10 +59,15 @@ impl CommitStore {
             root,
             label: label.to_owned(),
             retention,
+            access,
             lease,
             own_epochs,
             write_queue,
         });
+        if access == Access::ReadOnly {
+            tokio::spawn(reader::maintain_session(subtree.root, builder, leases));
+            return store;
+        }
         tokio::spawn(lease::maintain_lease(Arc::downgrade(&store), builder, subtree, leases));
         tokio::spawn(writer::run_writer(Arc::downgrade(&store), written));
         store
@@ -190,6 +206,24 @@ impl CommitStore {
         Ok(stat.mtime.cast_unsigned())
     }
 
+    /// Lets this client's next read see earlier writes. A reader decides nothing, so it can accept
+    /// that a deposed leader may answer its `sync`.
+    pub(crate) async fn catch_up(&self, client: &Client) -> Result<(), Refusal> {
+        match self.access {
+            Access::ReadWrite => self.sync_by_write(client).await.map(drop),
+            Access::ReadOnly => client.sync(&self.root).await,
+        }
+    }
+
+    /// Whether the root has the parents of processes, records and reports. Only a reader can accept
+    /// that it has not: to a sweep, that must not mean that nothing has committed.
+    pub(crate) async fn is_set_up(&self, client: &Client) -> Result<bool, Refusal> {
+        if self.access == Access::ReadWrite {
+            return Ok(true);
+        }
+        Ok(client.exists(&reader::last_parent_path(&self.root)).await?.is_some())
+    }
+
     /// Queues an entry for the background writer.
     pub(crate) fn queue_write(&self, queued_write: QueuedWrite) {
         let _ = self.write_queue.send(queued_write);
@@ -283,7 +317,7 @@ impl CommitStore {
         client: &Client,
         wanted: impl Fn(u64) -> bool,
     ) -> Result<(EnsembleSnapshot<DatabaseKey>, RecordsById), Error> {
-        self.sync_by_write(client).await?;
+        self.catch_up(client).await?;
         let (live, log) = (format!("{}/{LIVE}", self.root), format!("{}/{LOG}", self.root));
         let (live, log) = (client.children_with_stat(&live), client.children(&log));
         let (live, stat) = live.await?;
@@ -356,6 +390,13 @@ impl CommitStore {
 
 fn next_epoch(live: &Stat) -> u64 {
     tx_layout::next_epoch(live.cversion, live.num_children)
+}
+
+pub(crate) async fn read_domain(client: &Client, root: &str) -> Result<Domain, Refusal> {
+    let (data, _) = client.get(root).await?;
+    let why = "its data is not a transaction domain: use a dedicated path for transactions";
+    let domain = std::str::from_utf8(&data).ok().and_then(Domain::parse);
+    domain.ok_or_else(|| invalid_znode_error(root.to_owned(), why))
 }
 
 /// Creates a znode if it does not exist.

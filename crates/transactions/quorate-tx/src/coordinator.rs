@@ -1,7 +1,7 @@
 //! The coordinator, through which a process runs its transactions.
 
 use crate::branch_errors::LastBranchErrors;
-use crate::commit_store::CommitStore;
+use crate::commit_store::{Access, CommitStore};
 use crate::lease::CoordinatorLease;
 use crate::marks::{MARKS_PER_BLOCK, OutcomeRetention};
 use crate::recover::{self, SweepState};
@@ -49,6 +49,7 @@ pub struct CoordinatorBuilder {
     retention: OutcomeRetention,
     protection: Option<Vec<Acl>>,
     is_protection_required: bool,
+    access: Access,
 }
 
 /// A coordinator's session, for a [`Resource`] that stores its branches in the ensemble. For a
@@ -126,6 +127,7 @@ impl Coordinator {
             retention,
             protection,
             is_protection_required: false,
+            access: Access::ReadWrite,
         }
     }
 
@@ -292,6 +294,14 @@ impl CoordinatorBuilder {
         self
     }
 
+    /// For `quorate tx`: the coordinator writes nothing to the ensemble, and can only be used for
+    /// surveys and for the status of transactions.
+    #[doc(hidden)]
+    pub fn read_only(mut self) -> CoordinatorBuilder {
+        self.access = Access::ReadOnly;
+        self.sweep_every(None)
+    }
+
     /// Opens a session, and replaces it whenever it is lost. Must be called within a tokio runtime.
     ///
     /// # Errors
@@ -305,8 +315,10 @@ impl CoordinatorBuilder {
             may_protect: self.protection.is_some(),
             is_required: self.is_protection_required,
             acl: self.protection.unwrap_or_default(),
+            acl_setting: "--znode-acl",
         };
-        let store = CommitStore::open(self.builder, subtree, &self.label, self.retention);
+        let store =
+            CommitStore::open(self.builder, subtree, &self.label, self.retention, self.access);
         store.lease_within(START_MAX).await?;
         let resources = self.databases.into_iter().map(|one| (one.name().to_owned(), one));
         let state = Arc::new(CoordinatorState {

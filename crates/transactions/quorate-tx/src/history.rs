@@ -60,7 +60,7 @@ impl CommitStore {
             return Ok(continuity);
         }
         // The member that has answered may only be lagging.
-        self.sync_by_write(client).await?;
+        self.catch_up(client).await?;
         self.read_continuity(client, claim).await
     }
 

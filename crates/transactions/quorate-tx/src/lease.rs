@@ -1,7 +1,9 @@
 //! The lease: this process's registration in the ensemble. It is an ephemeral znode, and the
 //! process can record commits only while that znode exists.
 
-use crate::commit_store::{CommitStore, create_if_missing, epoch_of, invalid_znode_error};
+use crate::commit_store::{
+    CommitStore, create_if_missing, epoch_of, invalid_znode_error, read_domain,
+};
 use crate::continuity::LeaseClaim;
 use crate::marks::RetentionHeader;
 use crate::{Domain, Error};
@@ -46,10 +48,25 @@ struct OwnTrace {
 pub(crate) type LeaseResult = Result<Arc<CoordinatorLease>, Option<Error>>;
 
 impl CoordinatorLease {
+    /// The lease of a reader. No process has its epoch or its znode, so it cannot record a commit.
+    pub(crate) fn unregistered(client: Client, root: &str, domain: Domain) -> CoordinatorLease {
+        CoordinatorLease {
+            client,
+            epoch: u64::MAX,
+            domain,
+            znode_path: format!("{root}/unregistered"),
+            first_number: 0,
+            next_number: AtomicU64::new(0),
+            trace: None,
+            has_left: AtomicBool::new(true),
+        }
+    }
+
     /// Deregisters, so that other processes can finish the remaining transactions immediately.
     pub(crate) async fn release(&self) {
-        self.has_left.store(true, Ordering::Relaxed);
-        let _ = self.client.with_timeout(LEAVE_MAX).delete(&self.znode_path, None).await;
+        if !self.has_left.swap(true, Ordering::Relaxed) {
+            let _ = self.client.with_timeout(LEAVE_MAX).delete(&self.znode_path, None).await;
+        }
     }
 
     /// Whether the ensemble confirms that this lease can still record commits.
@@ -115,17 +132,12 @@ impl CoordinatorLease {
         let client = builder.clone().connect().await?;
         let root = &store.root;
         client.create_all(root.rsplit_once('/').map_or("", |(parent, _)| parent)).await?;
-        let no_entropy = |error: getrandom::Error| Refusal::NoEntropy(error.to_string());
-        create_if_missing(&client, root, &Domain::random().map_err(no_entropy)?.to_string())
-            .await?;
+        create_if_missing(&client, root, &random_domain()?.to_string()).await?;
         subtree.prepare_session(&client).await?;
         for parent in [LIVE, LEASES, LOG, OUTCOMES, REPORTS, FENCE] {
             create_if_missing(&client, &format!("{root}/{parent}"), "").await?;
         }
-        let (domain, _) = client.get(root).await?;
-        let domain = std::str::from_utf8(&domain).ok().and_then(Domain::parse);
-        let why = "its data is not a transaction domain: use a dedicated path for transactions";
-        let domain = domain.ok_or_else(|| invalid_znode_error(root.clone(), why))?;
+        let domain = read_domain(&client, root).await?;
         if let Some((previous_domain, claim)) = previous
             && previous_domain == domain
         {
@@ -158,6 +170,14 @@ impl CoordinatorLease {
             has_left,
         })
     }
+}
+
+pub(crate) fn random_domain() -> Result<Domain, Refusal> {
+    Domain::random().map_err(no_entropy)
+}
+
+fn no_entropy(error: getrandom::Error) -> Refusal {
+    Refusal::NoEntropy(error.to_string())
 }
 
 /// Creates the ephemeral znode with an epoch that no branch is known to have. Returns its path and

@@ -62,6 +62,7 @@ mod name;
 mod outcomes;
 mod pool;
 mod postgres;
+mod reader;
 mod record;
 mod recover;
 mod resolve;

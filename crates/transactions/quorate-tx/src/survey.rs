@@ -78,11 +78,13 @@ impl Coordinator {
     pub async fn survey(&self) -> Result<InDoubtReport, Error> {
         let store = &self.shared.store;
         let lease = store.wait_for_lease().await;
-        let (view, records) = store.read_sweep_view(&lease.client, |_| true).await?;
-        let mut report = InDoubtReport {
-            reports: store.read_operator_reports().await?,
-            ..InDoubtReport::default()
-        };
+        let mut report = InDoubtReport::default();
+        let (mut living, mut records) = (BTreeSet::new(), RecordsById::new());
+        if store.is_set_up(&lease.client).await? {
+            let (view, read) = store.read_sweep_view(&lease.client, |_| true).await?;
+            (living, records) = (view.living, read);
+            report.reports = store.read_operator_reports().await?;
+        }
         report.records =
             records.iter().map(|(id, record)| (show_id(*id), record.outcome)).collect();
         let mut seen = BTreeSet::new();
@@ -94,7 +96,7 @@ impl Coordinator {
         }
         for (id, record) in &records {
             // A live process finishes its branches itself.
-            if view.living.contains(&id.epoch) {
+            if living.contains(&id.epoch) {
                 continue;
             }
             let unseen = record.branches.iter().find(|branch| !is_among(&seen, &branch.database));
@@ -131,7 +133,7 @@ impl Coordinator {
         // Read the processes after listing the branches, so that the result covers every process
         // that a listed branch refers to.
         let mut processes = KnownProcesses::default();
-        if !branches.is_empty() {
+        if branches.iter().any(|(branch, _)| branch.domain == lease.domain) {
             processes.labels = store.live_process_labels(&lease.client).await?;
             processes.next_epoch = store.next_epoch(&lease.client).await?;
         }

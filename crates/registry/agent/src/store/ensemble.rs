@@ -361,6 +361,7 @@ fn protected_subtree(
         may_protect: true,
         is_required: options.api_restriction().is_some(),
         acl,
+        acl_setting: "quorate.ensemble_acl",
     }))
 }
 

@@ -17,6 +17,14 @@ pub(crate) struct TxOperatorCommands {
     pub(crate) sagas: Arc<SagaRunner>,
     /// Without databases, a command cannot see prepared branches.
     pub(crate) has_databases: bool,
+    pub(crate) access: ToolAccess,
+}
+
+/// Whether a command may change the ensemble, and so registers there as a process.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ToolAccess {
+    Read,
+    Write,
 }
 
 impl TxOperatorCommands {
@@ -25,7 +33,32 @@ impl TxOperatorCommands {
         scope: &SagaScope,
         requests: Requests,
     ) -> Result<InDoubtState, Error> {
-        InDoubtState::gather(&self.sagas, &self.calls, scope, requests).await
+        let mut doubts = InDoubtState::gather(&self.sagas, &self.calls, scope, requests).await?;
+        // A mistyped root has nothing in doubt either. A restore keeps sagas, but no leases.
+        if doubts.suspended.is_empty() && !self.is_root_used().await? {
+            doubts.survey.failures.push(format!(
+                "no transaction server has used {} yet: check --server and --root",
+                self.coordinator.session().root()
+            ));
+        }
+        Ok(doubts)
+    }
+
+    /// The commands of operators can create the root, but leave neither a lease nor outcomes.
+    async fn is_root_used(&self) -> Result<bool, Error> {
+        let session = self.coordinator.session();
+        let (client, _) = session.client(ROOT_CHECK_MAX).await?;
+        let root = session.root();
+        for child in ["leases", "outcomes"] {
+            let stat = client.exists(&format!("{root}/{child}")).await?;
+            if stat.is_some_and(|stat| stat.cversion > 0) {
+                return Ok(true);
+            }
+        }
+        // Nor does a program that retains no outcomes, which therefore counts only while it runs.
+        let own = i32::from(self.access == ToolAccess::Write);
+        let live = client.exists(&format!("{root}/live")).await?;
+        Ok(live.is_some_and(|stat| stat.num_children > own))
     }
 
     pub(crate) async fn gather_in_doubt(&self) -> Result<InDoubtState, Error> {
@@ -176,3 +209,5 @@ impl TxOperatorCommands {
         self.coordinator.close(Duration::ZERO).await;
     }
 }
+
+const ROOT_CHECK_MAX: Duration = Duration::from_secs(10);

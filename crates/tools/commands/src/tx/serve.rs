@@ -83,6 +83,12 @@ impl ServeArguments {
         let coordinator = setup.start().await.with_context(|| self.place.server.clone())?;
         // The service continues the stored sagas at once, which is wrong if they are outdated.
         coordinator.check_history().await?;
+        if self.can_protect_znodes(&credentials) {
+            let (client, _) = coordinator.session().client(ACL_CHECK_MAX).await?;
+            if znode_acls::are_acls_skipped(&client).await == Ok(true) {
+                eprintln!("quorate: warning: {SKIPS_ACLS}");
+            }
+        }
         let caller = ServiceCaller::new(policy, self.service_calls.get());
         let resource = TccResource::new(coordinator.session(), caller);
         let service = TransactionService::new(coordinator.clone(), databases.0, resource, limits);
@@ -126,18 +132,24 @@ impl ServeArguments {
             );
             return Ok(());
         };
-        let Credentials { properties, identities } = credentials;
-        let schemes = identities.iter().map(|(scheme, _)| scheme.as_str());
         ensure!(
-            znode_acls::can_protect(&self.znode_acl, properties.as_ref(), schemes),
+            self.can_protect_znodes(credentials),
             "{flag} cannot be enforced without a login to the ensemble, because any of its clients \
              can read and change the transactions: put a line such as `digest tx:PASSWORD` into a \
              file, and name it in --auth-file on all servers and commands"
         );
         Ok(())
     }
+
+    fn can_protect_znodes(&self, Credentials { properties, identities }: &Credentials) -> bool {
+        let schemes = identities.iter().map(|(scheme, _)| scheme.as_str());
+        znode_acls::can_protect(&self.znode_acl, properties.as_ref(), schemes)
+    }
 }
 
+const SKIPS_ACLS: &str = "the ensemble does not check ACLs for this server: unless the server is \
+    its superuser, it has skipACL, and any of its clients can read and change the transactions";
+const ACL_CHECK_MAX: Duration = Duration::from_secs(30);
 /// Old commits and old aborts together must leave room for new keys below `ServiceLimits::keys_max`.
 const OLD_KEYS_MAX: i64 = 2_000_000;
 const SWEEP_EVERY: Duration = Duration::from_secs(5);

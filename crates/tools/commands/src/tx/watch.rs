@@ -3,6 +3,7 @@
 //! the screen.
 
 use crate::tx::TxConnectOptions;
+use crate::tx::operate::ToolAccess;
 use anyhow::Result;
 use std::io::Write;
 use std::pin::pin;
@@ -16,7 +17,8 @@ pub(crate) async fn run(
     every: Duration,
     out: &mut impl Write,
 ) -> Result<bool> {
-    let tool = place.operator_tool("quorate tx watch", ServiceCallPolicy::default()).await?;
+    let policy = ServiceCallPolicy::default();
+    let tool = place.operator_tool("quorate tx watch", policy, ToolAccess::Read).await?;
     loop {
         let mut survey = pin!(tool.gather_in_doubt());
         let answer = match tokio::time::timeout(STALE_AFTER, &mut survey).await {
@@ -93,6 +95,9 @@ mod tests {
         let watch = tokio::spawn(async move {
             run(&place, Duration::from_millis(50), &mut Screen(Vec::new(), sender)).await
         });
+        shows(&mut screens, "no transaction server has used").await;
+        let program = quorate_tx::Coordinator::at(ensemble.address()).sweep_every(None);
+        program.start().await.unwrap().close(Duration::ZERO).await;
         shows(&mut screens, "nothing is in doubt").await;
 
         let client = Client::connect(ensemble.address()).await.unwrap();

@@ -83,12 +83,18 @@ fn a_server_with_a_token_protects_existing_znodes_at_once() {
         assert!(Instant::now() < until, "the znodes stay open");
     }
     assert!(fixture.run("tx list ENSEMBLE --no-databases --auth-file login").0);
-    server.stop(Signal::TERM);
+    let (_, text) = fixture.run("tx list ENSEMBLE --no-databases");
+    for part in ["the ACL does not allow", "--auth-file"] {
+        assert_eq!(text.matches(part).count(), 1, "{text}");
+    }
+    let log = server.startup.clone() + &server.stop(Signal::TERM);
+    assert!(log.contains("to protect them now, set --znode-acl"), "{log}");
 }
 
 #[test]
 fn an_empty_list_of_databases_is_no_all_clear() {
     let fixture = Fixture::new();
+    fixture.serve("--url http://a").stop(Signal::TERM);
     for (verb, expected) in [
         ("list", "no database was checked"),
         ("list --json", "\"databases_checked\": false"),
@@ -100,11 +106,45 @@ fn an_empty_list_of_databases_is_no_all_clear() {
 }
 
 #[test]
-fn a_list_warns_of_a_root_that_no_server_has_used() {
+fn an_unused_root_is_no_all_clear() {
     let fixture = Fixture::new();
-    for _ in 0..2 {
-        let (_, text) = fixture.run("tx list ENSEMBLE --no-databases --root /typo");
-        assert!(text.contains("no transaction server has used /typo"), "{text}");
+    let unused = "not checked: no transaction server has used /typo";
+    for (verb, expected, creates_root) in [
+        ("list", unused, false),
+        ("list --json", "\"clean\": false", false),
+        ("show 1-1", unused, false),
+        ("recover", unused, true),
+        ("list", unused, true),
+    ] {
+        let (is_clean, text) =
+            fixture.run(&format!("tx {verb} ENSEMBLE --no-databases --root /typo"));
+        assert!(!is_clean && text.contains(expected), "{verb}: {text}");
+        assert!(!text.contains("nothing is in doubt"), "{verb}: {text}");
+        assert_eq!(fixture.run("shell ENSEMBLE ls /typo").0, creates_root, "{verb}");
+    }
+}
+
+#[test]
+fn a_list_writes_nothing() {
+    let fixture = Fixture::new();
+    fixture.serve("--url http://a").stop(Signal::TERM);
+    let stats = || {
+        ["", "/live", "/log", "/fence"]
+            .map(|child| fixture.run(&format!("shell ENSEMBLE stat /quorate/tx{child}")))
+    };
+    let before = stats();
+    assert!(fixture.run("tx list ENSEMBLE --no-databases").0);
+    assert_eq!(stats(), before);
+}
+
+#[test]
+fn a_server_with_a_login_warns_of_an_ensemble_without_acls() {
+    for skips in ["yes", "no"] {
+        let ensemble = Server::with(&[("skipACL", skips)]).unwrap();
+        let fixture = Fixture { ensemble, ..Fixture::new() };
+        let server = fixture.serve("--token-file tokens --auth-file login");
+        assert_eq!(server.startup.contains("it has skipACL"), skips == "yes", "{}", server.startup);
+        server.stop(Signal::TERM);
     }
 }
 

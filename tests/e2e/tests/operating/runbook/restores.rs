@@ -330,7 +330,7 @@ fn outcomes_of_transactions_are_never_set_back() -> Result<()> {
     let hosts = running_hosts(&ensemble);
     // Any coordinator creates the znodes, and takes the domain from their root.
     let domain = || {
-        expect(&["tx", "list", "--no-databases", "--server", &hosts], 0, "")?;
+        expect(&["tx", "recover", "--no-databases", "--server", &hosts], 1, "has used")?;
         expect(&["shell", "--server", &hosts, "get", "/quorate/tx"], 0, "")
     };
     let (before, file) = (domain()?, back_up(&ensemble, "backup")?);

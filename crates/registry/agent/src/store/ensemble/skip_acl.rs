@@ -2,7 +2,8 @@
 
 use super::{CONNECT_MAX, DEFAULT_ROOT, split_connect_string};
 use crate::config::options::AgentOptions;
-use quorate_client::{Client, Error, perms};
+use quorate_client::{Client, Error};
+use znode_acls::are_acls_skipped;
 
 /// Connects to the agent's external ensemble, and returns a warning if it ignores ACLs or cannot be
 /// asked. It changes nothing.
@@ -30,16 +31,5 @@ pub(super) async fn log_if_acls_are_skipped(client: Client) {
     }
 }
 
-/// Tries a write that is forbidden, and that also has an impossible version. A server checks the ACL
-/// first, so it gets to the version only if it skips that check.
-async fn are_acls_skipped(client: &Client) -> Result<bool, Error> {
-    let (acl, _) = client.acl(READ_ONLY_ZNODE).await?;
-    if acl.iter().any(|entry| entry.perms & perms::ADMIN != 0) {
-        return Ok(false); // the operator may have given this agent the permission
-    }
-    Ok(client.set_acl(READ_ONLY_ZNODE, acl, Some(-2)).await == Err(Error::BadVersion))
-}
-
-const READ_ONLY_ZNODE: &str = "/zookeeper/config";
 const SKIPS_ACLS: &str = "the ensemble does not check ACLs for this agent: unless the agent is its \
     superuser, it has skipACL, and any of its clients can read and change the keys and tokens";
