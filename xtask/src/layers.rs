@@ -6,16 +6,16 @@
 pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("allocator", ""),
     ("base", ""),
-    ("java-config", ""),
+    ("text-files", ""),
+    ("java-config", "text-files"),
     ("jute", ""),
-    ("line-files", ""),
     ("metrics", ""),
     ("platform", ""),
     ("trace", "base"),
     ("wire", "base jute trace"),
     ("sasl", ""),
     ("kerberos", "sasl"),
-    ("keyring", "base line-files"),
+    ("keyring", "base text-files"),
     ("tls", "base java-config"),
     ("broadcast", "base trace"),
     ("replication", "base trace broadcast"),
@@ -24,7 +24,7 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("totem", "base trace broadcast replication"),
     ("zab", "base jute trace wire broadcast"),
     ("member-status", "base metrics trace sasl broadcast"),
-    ("config", "base java-config wire sasl broadcast member-status"),
+    ("config", "base text-files java-config wire sasl broadcast member-status"),
     ("datagrams", "platform base keyring"),
     ("sockets", ""),
     ("tx-layout", "base"),
@@ -36,14 +36,15 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("server", "platform base jute metrics trace wire sasl kerberos keyring tls broadcast \
         replication paxos totem zab config member-status datagrams tree \
         keeper storage node sockets allocator"),
-    ("web", "platform base line-files tls sockets"),
+    ("web", "platform base text-files tls sockets"),
     ("quorate-group", "base keyring totem datagrams"),
     ("client-core", "base jute wire sasl"),
-    ("quorate-client", "base java-config wire sasl kerberos tls client-core"),
+    ("quorate-client", "base text-files java-config wire sasl kerberos tls client-core"),
     ("znode-acls", "quorate-client"),
     ("ensemble-status", "base trace wire tls broadcast member-status web client-core \
         quorate-client"),
-    ("console", "base wire member-status web client-core quorate-client ensemble-status"),
+    ("console", "base wire member-status web client-core quorate-client ensemble-status \
+        text-files"),
     ("quorate-test", "config server quorate-client"),
     ("swim", "base trace"),
     ("registry", "base swim"),
@@ -53,11 +54,11 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("probes", "base tls web registry health"),
     ("agent-core", "base swim registry health consul"),
     ("agent", "base keyring tls web quorate-client console swim registry health consul \
-        dns probes agent-core sockets znode-acls wire member-status"),
+        dns probes agent-core sockets znode-acls wire member-status text-files"),
     ("atomic-commit", "base"),
     ("quorate-tx", "base tls quorate-client znode-acls atomic-commit tx-layout"),
     ("saga-core", "base tx-layout"),
-    ("tx-server", "base line-files web quorate-client quorate-tx saga-core tx-layout"),
+    ("tx-server", "base text-files web quorate-client quorate-tx saga-core tx-layout"),
     ("sim-kit", "base trace broadcast replication"),
     ("protocol-sim", "base jute trace wire broadcast replication paxos raft totem zab swim \
         registry health consul agent-core atomic-commit saga-core sim-kit"),
@@ -68,12 +69,12 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("lab", "base trace wire broadcast swim registry client-core atomic-commit sim-kit \
         protocol-sim sim"),
     ("commands", "platform base jute wire broadcast paxos member-status tree storage node web \
-        quorate-group quorate-client znode-acls quorate-tx tx-server sockets tls line-files \
+        quorate-group quorate-client znode-acls quorate-tx tx-server sockets tls text-files \
         tx-layout"),
     ("demo", "server web console quorate-client"),
     ("quorate", "platform allocator base metrics wire trace kerberos tls config member-status \
         storage server web ensemble-status console quorate-client quorate-test \
-        agent sim bench lab demo commands sockets line-files"),
+        agent sim bench lab demo commands sockets text-files"),
 ];
 
 /// Returns an error message if the crate `from` is not allowed to depend on the crate `to`.

@@ -66,7 +66,7 @@ pub(crate) fn client_properties(data: &[u8]) {
     };
     let read = properties::read("client", data);
     if let Some(tls) = properties.tls
-        // Skip inputs with NUL bytes, which the server's parser may take for UTF-16 text.
+        // Skip inputs with NUL bytes, which the server's parser refuses at the start of a file.
         && text.is_ascii()
         && !text.contains('\0')
         && read.errors.is_empty()

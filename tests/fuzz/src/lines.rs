@@ -3,7 +3,7 @@
 /// A value must read back unchanged from quotes, which the errors advise.
 pub(crate) fn file(data: &[u8]) {
     let text = String::from_utf8_lossy(data);
-    for mut entry in line_files::entries(&text) {
+    for mut entry in text_files::entries(&text) {
         let value = match entry.line % 3 {
             0 => entry.last_word(),
             1 => entry.word().and_then(|_| entry.last_text()),
@@ -14,7 +14,7 @@ pub(crate) fn file(data: &[u8]) {
             continue;
         };
         let line = format!("{quote}{value}{quote} # comment");
-        let mut quoted = line_files::entries(&line).next().expect("the line has a field");
+        let mut quoted = text_files::entries(&line).next().expect("the line has a field");
         assert_eq!(quoted.last_password(), Ok(value));
     }
 }

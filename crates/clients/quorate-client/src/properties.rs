@@ -234,7 +234,9 @@ impl RawProperties {
         if self.boolean("zookeeper.sasl.client") == Some(false) {
             return Ok(None);
         }
-        let text = std::fs::read_to_string(path).map_err(|error| properties_error(path, error))?;
+        let bytes = std::fs::read(path).map_err(|error| properties_error(path, error))?;
+        let text =
+            text_files::decode_lossy(&bytes).map_err(|error| properties_error(path, error))?.text;
         let jaas = JaasConfig::parse_with(&text, &mut |name| self.text(name).map(str::to_owned));
         let jaas = jaas.map_err(|error| properties_error(path, error))?;
         let name = self.text(SECTION).unwrap_or("Client");

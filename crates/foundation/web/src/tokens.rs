@@ -87,7 +87,7 @@ fn read_token_file(path: &Path) -> Result<Vec<String>, TokenFileError> {
 
 fn read_tokens(path: &Path) -> io::Result<Vec<String>> {
     let mut tokens = Vec::new();
-    for mut entry in line_files::entries(&line_files::read(path)?) {
+    for mut entry in text_files::entries(&text_files::read(path)?) {
         let token = entry.last_word()?;
         if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
             return Err(entry.error("a token must be ASCII without spaces, and not empty").into());

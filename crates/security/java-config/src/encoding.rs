@@ -1,14 +1,15 @@
-//! Decodes the bytes of a file, and reports whether the encoding is ambiguous.
+//! The two readings of non-ASCII text in ZooKeeper's files.
 //!
 //! Java reads properties files as ISO-8859-1 (one character per byte), while editors write UTF-8.
-//! The two encodings agree for ASCII, and all syntax characters are ASCII. For non-ASCII text,
-//! callers can keep both interpretations. The encoding is considered per entry, not per file,
-//! because the bytes in a comment say nothing about how a path elsewhere in the file is encoded.
-//! Some Windows editors write UTF-16 files. Java cannot read these, and their encoding is
-//! unambiguous.
+//! Sites have files of both kinds, and with one reading for all, some would lose a password or a
+//! data directory. The two encodings agree for ASCII, and all syntax characters are ASCII, so the
+//! file is parsed as Java parses it. The reading is chosen per entry, because the bytes in a
+//! comment say nothing about how a path elsewhere in the file is encoded. Java cannot read UTF-16,
+//! so such a file has only one reading.
 
 use crate::{BadEscape, trim, unescape};
 use std::borrow::Cow;
+use text_files::EncodingError;
 
 /// The decoded text of a file.
 #[derive(Debug, PartialEq, Eq)]
@@ -18,11 +19,6 @@ pub enum DecodedText {
     /// Text whose encoding is unambiguous.
     Certain(String),
 }
-
-/// The file starts as UTF-16 but is not valid UTF-16.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the file starts as UTF-16 but is not valid UTF-16")]
-pub struct InvalidUtf16;
 
 impl DecodedText {
     /// The text for [`crate::entries()`].
@@ -50,8 +46,7 @@ impl DecodedText {
         }
     }
 
-    /// The whole text, for files that only Quorate reads. Bytes that are valid UTF-8 are decoded as
-    /// UTF-8.
+    /// The whole text, for files without entries. It is the UTF-8 reading if there is one.
     #[must_use]
     pub fn into_plain(self) -> String {
         match self {
@@ -64,23 +59,18 @@ impl DecodedText {
 /// Decodes the bytes of a file and strips the byte order mark.
 ///
 /// # Errors
-/// If the file starts as UTF-16 but is not valid UTF-16.
-pub fn decode(bytes: &[u8]) -> Result<DecodedText, InvalidUtf16> {
-    let Some((order, rest)) = detect_utf_16(bytes) else {
-        let bytes = bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(bytes);
-        return Ok(DecodedText::OfBytes(bytes.iter().map(|&byte| char::from(byte)).collect()));
-    };
-    let units = rest.as_chunks::<2>().0.iter().copied().map(order);
-    match char::decode_utf16(units).collect::<Result<String, _>>() {
-        Ok(text) if rest.len().is_multiple_of(2) => Ok(DecodedText::Certain(text)),
-        Ok(_) | Err(_) => Err(InvalidUtf16),
-    }
+/// If the file is malformed UTF-16, or UTF-16 without a byte order mark.
+pub fn decode(bytes: &[u8]) -> Result<DecodedText, EncodingError> {
+    let decoded = text_files::decode_lossy(bytes)?;
+    Ok(match decoded.bytes {
+        Some(bytes) => DecodedText::OfBytes(bytes.iter().copied().map(char::from).collect()),
+        None => DecodedText::Certain(decoded.text),
+    })
 }
 
 /// Treats each character as a byte and decodes the bytes as UTF-8; `None` if they are invalid.
-#[must_use]
-pub fn as_utf_8(messages: &str) -> Option<String> {
-    let bytes = messages.chars().map(|c| u8::try_from(u32::from(c)).ok());
+fn as_utf_8(text: &str) -> Option<String> {
+    let bytes = text.chars().map(|c| u8::try_from(c).ok());
     String::from_utf8(bytes.collect::<Option<Vec<u8>>>()?).ok()
 }
 
@@ -113,33 +103,14 @@ fn escape_non_ascii(text: &str) -> String {
     out
 }
 
-type Utf16UnitDecoder = fn([u8; 2]) -> u16;
-
-/// The byte order and content of a UTF-16 file; `None` for any other file. UTF-16 is detected by
-/// its byte order mark, or by a zero byte in the first character. Text in other encodings contains
-/// no zero bytes.
-fn detect_utf_16(bytes: &[u8]) -> Option<(Utf16UnitDecoder, &[u8])> {
-    let (little, big): (Utf16UnitDecoder, Utf16UnitDecoder) =
-        (u16::from_le_bytes, u16::from_be_bytes);
-    match bytes {
-        [0xff, 0xfe, rest @ ..] => Some((little, rest)),
-        [0xfe, 0xff, rest @ ..] => Some((big, rest)),
-        [1..=u8::MAX, 0, ..] => Some((little, bytes)),
-        [0, 1..=u8::MAX, ..] => Some((big, bytes)),
-        _ => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::{DecodedText, as_utf_8, decode, for_zookeeper};
     use crate::{entries, unescape};
     use proptest::prelude::*;
 
-    fn utf_16(text: &str, order: fn(u16) -> [u8; 2], mark: bool) -> Vec<u8> {
-        let mark = mark.then_some('\u{feff}');
-        let text: String = mark.into_iter().chain(text.chars()).collect();
-        text.encode_utf16().flat_map(order).collect()
+    fn utf_16(text: &str) -> Vec<u8> {
+        format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect()
     }
 
     #[test]
@@ -152,18 +123,12 @@ mod tests {
     }
 
     #[test]
-    fn byte_order_marks_are_detected_and_stripped() {
-        let certain = Ok(DecodedText::Certain("a=\u{e9}".to_owned()));
-        for order in [u16::to_le_bytes, u16::to_be_bytes] {
-            for mark in [true, false] {
-                assert_eq!(decode(&utf_16("a=\u{e9}", order, mark)), certain);
-            }
-        }
-        assert_eq!(decode(b"\xef\xbb\xbf1").map(DecodedText::into_plain), Ok("1".to_owned()));
-        assert_eq!(decode(b"\xe9").map(DecodedText::into_plain), Ok("\u{e9}".to_owned()));
-        assert_eq!(decode(b""), Ok(DecodedText::OfBytes(String::new())));
-        assert!(decode(b"\xff\xfea\0b").is_err(), "half a letter");
-        assert!(decode(b"\xff\xfe\x00\xd8").is_err(), "half a pair");
+    fn only_utf_16_is_certain() {
+        let of_bytes = |text: &str| Ok(DecodedText::OfBytes(text.to_owned()));
+        assert_eq!(decode(&utf_16("a=é")), Ok(DecodedText::Certain("a=é".to_owned())));
+        assert_eq!(decode("\u{feff}a=é".as_bytes()), of_bytes("a=Ã©"));
+        assert_eq!(decode(b"\x80\xe9"), of_bytes("\u{80}é"), "ISO-8859-1, not Windows-1252");
+        assert_eq!(decode(b"\xe9").map(DecodedText::into_plain), Ok("é".to_owned()));
     }
 
     proptest! {
@@ -187,7 +152,7 @@ mod tests {
                 let entry = |(key, value): (&str, &str)| (unescape(key), unescape(value));
                 entries(messages.as_str()).map(|line| entry(line.split())).collect()
             };
-            let file = utf_16(&text, u16::to_le_bytes, true);
+            let file = utf_16(&text);
             let written = for_zookeeper(&file);
             prop_assert!(written.is_ascii());
             prop_assert_eq!(read(&written), read(&file));

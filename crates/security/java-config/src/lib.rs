@@ -25,7 +25,7 @@ mod flags;
 pub mod tls;
 
 pub use edit::{end_last_line, without_entries, write_entry};
-pub use encoding::{DecodedText, InvalidUtf16, as_utf_8, decode, for_zookeeper};
+pub use encoding::{DecodedText, decode, for_zookeeper};
 pub use entries::{LogicalLine, entries, split};
 pub use escapes::{BadEscape, unescape};
 pub use flags::{FlagToken, OPTION_VARIABLES, options_as_flags, split_flags, split_words};

@@ -143,7 +143,7 @@ impl Keyring {
     /// # Errors
     /// If the file cannot be read, or contains something other than keys.
     pub fn read_file(path: &Path) -> Result<Keyring, KeyFileError> {
-        let keys = parse_keys(&line_files::read(path)?)?;
+        let keys = parse_keys(&text_files::read(path)?)?;
         Ok(Keyring::from_keys(keys, Some(path.to_owned())))
     }
 
@@ -164,7 +164,7 @@ impl Keyring {
     pub fn reload(&self) -> Result<bool, KeyFileError> {
         let _change = self.0.update_lock.lock().unwrap_or_else(PoisonError::into_inner);
         let Some(file) = &self.0.file else { return Ok(false) };
-        let keys = parse_keys(&line_files::read(file)?)?;
+        let keys = parse_keys(&text_files::read(file)?)?;
         let is_same = keys.iter().map(|key| &key.text).eq(self.keys().iter().map(|key| &key.text));
         if !is_same {
             self.replace(keys);
@@ -276,7 +276,7 @@ fn file_text(keys: &[ClusterKey]) -> String {
 /// Parses keys in Consul's format: 16, 24 or 32 bytes in base64, one key per line.
 fn parse_keys(text: &str) -> Result<Vec<ClusterKey>, InvalidKeyError> {
     let mut keys = Vec::new();
-    for mut entry in line_files::entries(text) {
+    for mut entry in text_files::entries(text) {
         let key = entry.last_word().ok().and_then(ClusterKey::read);
         keys.push(key.ok_or(InvalidKeyError(entry.line))?);
     }

@@ -2,11 +2,11 @@
 
 use anyhow::{Context, Result};
 use clap::Args;
-use line_files::{Entry, LineError};
 use quorate_client::{Builder, Client, Error, Properties};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use text_files::{Entry, LineError};
 
 /// The chroot of a connection string; empty if it has none.
 pub(crate) fn chroot_of(servers: &str) -> &str {
@@ -140,8 +140,8 @@ pub(crate) fn block_on_new_runtime<T>(work: impl Future<Output = Result<T>>) -> 
 /// # Errors
 /// If the file cannot be read, or a line is malformed.
 pub fn read_identities(path: &Path) -> Result<Vec<(String, String)>> {
-    let text = line_files::read(path).with_context(|| path.display().to_string())?;
-    let identities: Result<_, _> = line_files::entries(&text).map(parse_identity).collect();
+    let text = text_files::read(path).with_context(|| path.display().to_string())?;
+    let identities: Result<_, _> = text_files::entries(&text).map(parse_identity).collect();
     identities.with_context(|| path.display().to_string())
 }
 

@@ -174,12 +174,11 @@ fn change_to_root_if_needed(arguments: &Arguments, places: &Directories) -> io::
         return Ok(());
     }
     let root = Path::new("/");
-    let config = fs::read(root.join(&places.config).join("zoo.cfg")).unwrap_or_default();
-    let config = String::from_utf8_lossy(&config);
+    let zoo_cfg = fs::read(root.join(&places.config).join("zoo.cfg")).unwrap_or_default();
     let mut paths = Vec::from_iter(arguments.command.iter().map(PathBuf::from));
     paths.extend([&places.data, &places.data_log].map(PathBuf::clone));
-    let settings = config.lines().filter(|line| !line.starts_with('#'));
-    paths.extend(settings.filter_map(|line| Some(line.split_once('=')?.1.trim().into())));
+    let settings = config::properties::read("zoo.cfg", &zoo_cfg).entries;
+    paths.extend(settings.into_iter().map(|setting| PathBuf::from(setting.value)));
     let moved =
         paths.iter().flat_map(|path| path.ancestors()).find(|path| exists_only_below_root(path));
     if let Some(path) = moved {

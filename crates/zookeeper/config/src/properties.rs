@@ -109,7 +109,12 @@ pub fn without_secrets(bytes: &[u8]) -> String {
         let sounds = ["passw", "secret", "token", "digest."].iter().any(|part| name.contains(part));
         known == Some(crate::keys::ValueType::Secret) || (sounds && known.is_none())
     };
-    String::from_utf8_lossy(&without_entries(bytes, is_secret)).into_owned()
+    // The secrets cannot be found in a file that cannot be decoded.
+    if let Err(error) = java_config::decode(bytes) {
+        return error.to_string();
+    }
+    let shown = without_entries(&java_config::for_zookeeper(bytes), is_secret);
+    String::from_utf8_lossy(&shown).into_owned()
 }
 
 /// Finds the first line that a trailing backslash has probably joined to the previous line by

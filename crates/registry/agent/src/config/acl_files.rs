@@ -129,13 +129,12 @@ struct AclFile {
 
 impl AclFile {
     fn read(path: PathBuf) -> Result<AclFile, String> {
-        let text = std::fs::read_to_string(&path);
-        let text = text.map_err(|error| format!("{}: {error}", path.display()))?;
-        AclFile::parse(path, &text)
+        let bytes = std::fs::read(&path).map_err(|error| format!("{}: {error}", path.display()))?;
+        AclFile::parse(path, bytes)
     }
 
-    fn parse(path: PathBuf, text: &str) -> Result<AclFile, String> {
-        let root = parse_document(text, Format::of_path(&path).unwrap_or(Format::Hcl));
+    fn parse(path: PathBuf, bytes: impl AsRef<[u8]>) -> Result<AclFile, String> {
+        let root = parse_document(bytes, Format::of_path(&path).unwrap_or(Format::Hcl));
         Ok(AclFile { root: root.map_err(|error| format!("{}:{error}", path.display()))?, path })
     }
 

@@ -87,13 +87,18 @@ pub struct SyntaxError {
 /// Parses a document. The result is always an object; a blank document is an empty object.
 ///
 /// # Errors
-/// If the syntax is wrong, or the text exceeds [`DOCUMENT_SIZE_MAX_BYTES`] or [`DEPTH_MAX`].
-pub fn parse_document(text: &str, format: Format) -> Result<DocumentNode, SyntaxError> {
-    if text.len() > DOCUMENT_SIZE_MAX_BYTES {
-        let reason = format!("the document is larger than {DOCUMENT_SIZE_MAX_BYTES} bytes");
-        return Err(LineOffsets::new("").error(0, &reason));
+/// If the encoding or the syntax is wrong, or the document exceeds [`DOCUMENT_SIZE_MAX_BYTES`] or
+/// [`DEPTH_MAX`].
+pub fn parse_document(
+    bytes: impl AsRef<[u8]>,
+    format: Format,
+) -> Result<DocumentNode, SyntaxError> {
+    let refuse = |reason: String| LineOffsets::new("").error(0, &reason);
+    if bytes.as_ref().len() > DOCUMENT_SIZE_MAX_BYTES {
+        return Err(refuse(format!("the document is larger than {DOCUMENT_SIZE_MAX_BYTES} bytes")));
     }
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text).replace("\r\n", "\n");
+    let text = text_files::decode(bytes.as_ref()).map_err(|error| refuse(error.to_string()))?;
+    let text = text.replace("\r\n", "\n");
     let lines = LineOffsets::new(&text);
     match (text.trim_start().chars().next(), format) {
         (Some('{'), _) => json::parse(&text, &lines),

@@ -18,10 +18,10 @@ pub(crate) struct ConfigDocument {
 impl ConfigDocument {
     pub(crate) fn parse(
         name: &str,
-        text: &str,
+        bytes: impl AsRef<[u8]>,
         format: Format,
     ) -> Result<ConfigDocument, ConfigDiagnostic> {
-        let root = parse_document(text, format).map_err(|error| {
+        let root = parse_document(bytes, format).map_err(|error| {
             let column = Some(error.position.column);
             let location = SettingLocation { column, ..SettingLocation::new(name, error.position) };
             ConfigDiagnostic { origin: location, key: String::new(), reason: error.reason }
@@ -35,9 +35,7 @@ impl ConfigDocument {
         let limit = DOCUMENT_SIZE_MAX_BYTES as u64 + 1;
         let read = File::open(path).and_then(|file| file.take(limit).read_to_end(&mut bytes));
         read.map_err(|error| unreadable_file_error(path, &error))?;
-        let text = String::from_utf8(bytes)
-            .map_err(|_| ConfigDiagnostic::for_source(&name, "is not UTF-8"))?;
-        ConfigDocument::parse(&name, &text, format)
+        ConfigDocument::parse(&name, bytes, format)
     }
 }
 

@@ -14,14 +14,13 @@ use std::path::Path;
 /// Reads a definition file.
 pub(crate) fn read_definition_file(path: &Path) -> Result<Vec<FileRegistration>, StartError> {
     let failed = |text: String| StartError::Definition(path.display().to_string(), text);
-    let text = std::fs::read_to_string(path).map_err(|error| failed(error.to_string()))?;
-    parse(&text, &path.display().to_string()).map_err(failed)
+    let bytes = std::fs::read(path).map_err(|error| failed(error.to_string()))?;
+    parse(&bytes, &path.display().to_string()).map_err(failed)
 }
 
-fn parse(text: &str, origin: &str) -> Result<Vec<FileRegistration>, String> {
-    // Windows editors start files with a byte order mark, which is not valid JSON.
-    let text = text.trim_start_matches('\u{feff}');
-    let all: Map<String, Value> = serde_json::from_str(text).map_err(|error| error.to_string())?;
+fn parse(bytes: &[u8], origin: &str) -> Result<Vec<FileRegistration>, String> {
+    let text = text_files::decode(bytes).map_err(|error| error.to_string())?;
+    let all: Map<String, Value> = serde_json::from_str(&text).map_err(|error| error.to_string())?;
     let mut found = Vec::new();
     for (name, value) in all {
         let is_service = match name.to_lowercase().trim_end_matches('s') {
@@ -52,7 +51,7 @@ mod tests {
     const CHECK: bool = false;
 
     fn parse(text: &str) -> Result<Vec<FileRegistration>, String> {
-        super::parse(text, "")
+        super::parse(text.as_bytes(), "")
     }
 
     fn of(is_service: bool, body: &str) -> FileRegistration {

@@ -248,7 +248,7 @@ fn names_and_flags_are_unique_and_each_key_has_its_own_field() {
             {a = "1s"},
             "00000000-0000-0000-0000-000000000000", "AAECAwQFBgcICQoLDA0ODw==", {name = "a"},
             {id = "a" ttl = "1s"}, {type = "nodes" args = ["a"]}]"#;
-        let root = parse_document(&format!("a = {values}"), Format::Hcl).unwrap();
+        let root = parse_document(format!("a = {values}"), Format::Hcl).unwrap();
         let root = decode::ConfigField { file: "", key: String::new(), node: &root };
         let mut draft = slot::ConfigDraft::default();
         let values = root.members().unwrap()[0].1.items();

@@ -27,7 +27,7 @@ pub(super) struct Tokenizer<'a> {
 
 impl<'a> Tokenizer<'a> {
     pub(super) fn new(text: &'a str) -> Result<Tokenizer<'a>, JaasError> {
-        let rest = text.trim_start_matches('\u{feff}').chars().peekable();
+        let rest = text.chars().peekable();
         let mut tokenizer = Tokenizer { rest, line: 1, next: Token::End };
         tokenizer.advance()?;
         Ok(tokenizer)
@@ -71,6 +71,12 @@ impl<'a> Tokenizer<'a> {
                 return Err(self.error("this value must be in double quotes".to_owned()));
             }
         };
+        // Java replaces such bytes silently, which makes different passwords equal.
+        if let Token::Word(word) = &self.next
+            && word.contains(char::REPLACEMENT_CHARACTER)
+        {
+            return Err(self.error("a name or value is not valid UTF-8".to_owned()));
+        }
         Ok(())
     }
 

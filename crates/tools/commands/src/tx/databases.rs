@@ -12,7 +12,7 @@ pub(crate) struct ConfiguredDatabases(pub(crate) BTreeMap<String, ClientDatabase
 
 impl ConfiguredDatabases {
     pub(crate) fn read(path: &Path) -> Result<ConfiguredDatabases> {
-        let text = line_files::read(path).with_context(|| path.display().to_string())?;
+        let text = text_files::read(path).with_context(|| path.display().to_string())?;
         ConfiguredDatabases::parse(&text).with_context(|| path.display().to_string())
     }
 
@@ -20,7 +20,7 @@ impl ConfiguredDatabases {
     /// never quote it.
     fn parse(text: &str) -> Result<ConfiguredDatabases> {
         let mut databases = BTreeMap::new();
-        for mut entry in line_files::entries(text) {
+        for mut entry in text_files::entries(text) {
             let number = entry.line;
             let name = entry.word()?;
             let url = entry.last_word()?;

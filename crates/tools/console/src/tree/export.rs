@@ -97,8 +97,9 @@ pub(super) async fn read_subtree(
 pub(crate) fn parse_file(text: &str) -> Result<SubtreeExportFile> {
     let wrong =
         |why: &str| invalid_request(format!("the file is not an export of the console: {why}"));
-    let file: SubtreeExportFile = serde_json::from_str(text.trim_start_matches('\u{feff}'))
-        .map_err(|error| wrong(&error.to_string()))?;
+    let text = text_files::decode(text.as_bytes()).map_err(|error| wrong(&error.to_string()))?;
+    let file: SubtreeExportFile =
+        serde_json::from_str(&text).map_err(|error| wrong(&error.to_string()))?;
     if file.format != EXPORT_FORMAT {
         return Err(wrong(&format!("its format is {:?}, not {EXPORT_FORMAT:?}", file.format)));
     }

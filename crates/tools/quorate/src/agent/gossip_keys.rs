@@ -16,7 +16,7 @@ pub(super) fn load(
     let rotated = options.data.as_ref().map(|it| it.join("keyring"));
     let named = flag.or(config.quorate.keys_file.as_deref());
     if let Some(path) = named.or(rotated.as_deref().filter(|path| path.exists())) {
-        let text = line_files::read(path).map_err(error_with_path(path))?;
+        let text = text_files::read(path).map_err(error_with_path(path))?;
         if config.encrypt.as_ref().is_some_and(|key| !text.contains(&key.0)) {
             warnings.push(overridden_warning(path));
         }

@@ -1,8 +1,8 @@
 //! Secret header values. A step refers to them by name, and only the servers know the values.
 
 use crate::UrlAllowlist;
-use line_files::{Entry, LineError};
 use std::path::{Path, PathBuf};
+use text_files::{Entry, LineError};
 
 /// A file of lines `NAME URL VALUE`. A value is sent only to addresses that begin with its URL, so
 /// a client cannot redirect it to another service. The file is read at each use, so secrets can be
@@ -40,8 +40,8 @@ impl SecretsFile {
     fn with_entries<T>(&self, take: impl FnOnce(&[SecretEntry<'_>]) -> T) -> Result<T, String> {
         let Some(path) = &self.0 else { return Ok(take(&[])) };
         let fail = |why: String| format!("{}: {why}", path.display());
-        let text = line_files::read(path).map_err(|error| fail(error.to_string()))?;
-        let steps: Result<Vec<_>, _> = line_files::entries(&text).map(parse_entry).collect();
+        let text = text_files::read(path).map_err(|error| fail(error.to_string()))?;
+        let steps: Result<Vec<_>, _> = text_files::entries(&text).map(parse_entry).collect();
         Ok(take(&steps.map_err(|error| fail(error.to_string()))?))
     }
 }

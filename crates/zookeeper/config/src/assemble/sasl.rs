@@ -73,17 +73,19 @@ fn read_jaas_file(
         path.strip_prefix("file:").map_or(path, |path| path.strip_prefix("//").unwrap_or(path));
     let bytes = (outside.read)(&PathBuf::from(path));
     let bytes = bytes.and_then(|bytes| bytes.ok_or_else(|| "no such file".to_owned()));
-    let bytes = match bytes {
-        Ok(bytes) => bytes,
+    let text = bytes.and_then(|bytes| match text_files::decode_lossy(&bytes) {
+        Ok(decoded) => Ok(decoded.text),
+        Err(error) => Err(error.to_string()),
+    });
+    let text = match text {
+        Ok(text) => text,
         Err(wrong) => {
             settings.reject_key(JAAS_KEY, &wrong, "the path of a JAAS file");
             return None;
         }
     };
     let name: Arc<str> = Arc::from(path);
-    match JaasConfig::parse_with(&String::from_utf8_lossy(&bytes), &mut |name| {
-        settings.use_flag(name)
-    }) {
+    match JaasConfig::parse_with(&text, &mut |name| settings.use_flag(name)) {
         Ok(jaas) => Some(JaasFile { name, jaas }),
         Err(error) => {
             let allowed = "Section { class required option=\"value\"; };".to_owned();

@@ -9,7 +9,6 @@ use wire::quorum::Membership;
 use super::ExternalInputs;
 use crate::error::{Error, SourceLocation};
 use crate::settings::ResolvedSettings;
-use java_config::DecodedText;
 
 /// This server's id. If both the file `myid` and the command line have one, they must agree.
 pub(super) fn my_id(
@@ -24,7 +23,7 @@ pub(super) fn my_id(
 
 fn find_my_id(outside: &ExternalInputs<'_>, path: &Path) -> Result<NodeId, String> {
     let bytes = (outside.read)(path)?;
-    let text = bytes.map(|bytes| java_config::decode(&bytes).map(DecodedText::into_plain));
+    let text = bytes.map(|bytes| text_files::decode_lossy(&bytes).map(|decoded| decoded.text));
     let text = text.transpose().map_err(|wrong| wrong.to_string())?;
     let first = text.as_deref().map(|text| text.lines().next().unwrap_or_default().trim());
     let in_file = first.map(str::parse::<u64>);

@@ -151,7 +151,22 @@ proptest! {
 fn displayed_text_omits_secrets() {
     let text =
         "clientPort=1\nssl.keyStore.password=\\\n  hidden\n# seen\nmy.passwd=hidden\ntickTime=2\n";
-    let shown = super::without_secrets(text.as_bytes());
-    assert!(!shown.contains("hidden"), "{shown}");
-    assert!(shown.contains("clientPort=1") && shown.contains("tickTime=2"), "{shown}");
+    let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+    let utf_16: Vec<u8> = windows.encode_utf16().flat_map(u16::to_le_bytes).collect();
+    for file in [text.as_bytes(), &utf_16] {
+        let shown = super::without_secrets(file);
+        assert!(!shown.contains("hidden"), "{shown}");
+        assert!(shown.contains("clientPort=1") && shown.contains("tickTime=2"), "{shown}");
+    }
+    assert!(super::without_secrets(&utf_16[2..]).starts_with("the file starts with a zero byte"));
+}
+
+#[test]
+fn utf_16_without_a_byte_order_mark_is_refused() {
+    check(
+        b"a\0=\x001\0",
+        expect![[r#"
+        zoo.cfg: the file starts with a zero byte, as UTF-16 without a byte order mark does: save it as UTF-8 (allowed: a file that is entirely UTF-8 or UTF-16)
+    "#]],
+    );
 }

@@ -81,15 +81,15 @@ fn size_and_nesting_are_limited() {
             assert_eq!(parse_document(&text, Format::Hcl).is_ok(), is_ok, "{text:.40}");
         }
     }
-    assert!(parse_document(&" ".repeat(DOCUMENT_SIZE_MAX_BYTES + 1), Format::Hcl).is_err());
+    assert!(parse_document(" ".repeat(DOCUMENT_SIZE_MAX_BYTES + 1), Format::Hcl).is_err());
 }
 
 proptest! {
     #[test]
     fn a_string_means_the_same_in_json_and_hcl(text in "[ -#%-~é\n]{0,20}") {
         let quoted = serde_json::to_string(&text).unwrap();
-        let hcl = parse_document(&format!("{quoted} = [{quoted}]"), Format::Hcl).unwrap();
-        let json = parse_document(&format!("{{{quoted}: [{quoted}]}}"), Format::Json).unwrap();
+        let hcl = parse_document(format!("{quoted} = [{quoted}]"), Format::Hcl).unwrap();
+        let json = parse_document(format!("{{{quoted}: [{quoted}]}}"), Format::Json).unwrap();
         prop_assert_eq!(show(&hcl), show(&json));
         prop_assert_eq!(show(&hcl), format!("{{{text}=[<{text}>]}}"));
     }

@@ -111,7 +111,7 @@ pub(crate) async fn reconfig(shell: &mut Shell, parsed: &ParsedLine) -> Result<(
 
 /// The lines of a configuration file that describe the members.
 fn membership_lines(file: &str) -> Result<String, CommandFailure> {
-    let text = std::fs::read_to_string(file);
+    let text = text_files::read(file.as_ref());
     let text = text.map_err(|error| format!("Error processing {file}: {error}"))?;
     let servers: Vec<&str> =
         text.lines().map(str::trim).filter(|line| line.starts_with("server.")).collect();

@@ -125,8 +125,8 @@ impl ExportedAclEntry {
 
 impl ExportFile {
     fn parse(bytes: &[u8]) -> Result<ExportFile, String> {
-        let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
-        let export: ExportFile = serde_json::from_slice(bytes).map_err(|it| it.to_string())?;
+        let text = text_files::decode(bytes).map_err(|it| it.to_string())?;
+        let export: ExportFile = serde_json::from_str(&text).map_err(|it| it.to_string())?;
         if export.quorate_export != FORMAT_VERSION {
             return Err(format!("not in the format {FORMAT_VERSION}"));
         }

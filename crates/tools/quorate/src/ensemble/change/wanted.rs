@@ -32,7 +32,7 @@ pub(super) fn read_wanted(words: &[String]) -> CliResult<Membership> {
 /// The file may be a whole `zoo.cfg`. Its groups and weights are kept, so that they are refused and
 /// not ignored.
 fn lines_in_file(file: &str) -> CliResult<String> {
-    let text = std::fs::read_to_string(file).map_err(|error| format!("{file}: {error}"))?;
+    let text = text_files::read(file.as_ref()).map_err(|error| format!("{file}: {error}"))?;
     let mut lines = Vec::new();
     for line in text.lines().map(str::trim) {
         if ["server.", "group.", "weight."].iter().any(|key| line.starts_with(key)) {

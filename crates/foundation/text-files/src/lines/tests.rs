@@ -1,6 +1,6 @@
 //! Tests of the syntax.
 
-use crate::{
+use super::{
     AMBIGUOUS_HASH, AMBIGUOUS_QUOTES, Entry, LineError, TRAILING_TEXT, UNCLOSED_QUOTE, entries,
 };
 use proptest::prelude::*;

@@ -1,32 +1,12 @@
-//! Reads the small files in which operators list tokens, keys, logins, secrets and databases.
+//! Parses the small files in which operators list tokens, keys, logins, secrets and databases.
 //!
 //! A file has one entry per line, whose fields are separated by whitespace. A `#` begins a comment
 //! at the start of a line or after whitespace, and is an ordinary character elsewhere. A field may
 //! be enclosed in single or double quotes. There are no escapes.
 //!
-//! # Invariants
-//!
-//! - A line that could stand for two different secrets is an error.
-//! - No error contains text from the file.
+//! Invariant: a line that could stand for two different secrets is an error.
 
-#[cfg(test)]
-mod tests;
-
-use std::fs::File;
-use std::io::{self, Read};
-use std::path::Path;
-
-/// Reads a file of UTF-8 text.
-///
-/// # Errors
-/// If the file cannot be read, has another encoding, or is longer than 1 MiB.
-pub fn read(path: &Path) -> io::Result<String> {
-    let text = io::read_to_string(File::open(path)?.take(FILE_SIZE_MAX + 1))?;
-    if text.len() as u64 > FILE_SIZE_MAX {
-        return Err(io::Error::other(format!("it is longer than {FILE_SIZE_MAX} bytes")));
-    }
-    Ok(text)
-}
+use std::io;
 
 /// The lines of a text that are neither empty nor comments.
 pub fn entries(text: &str) -> impl Iterator<Item = Entry<'_>> {
@@ -169,8 +149,6 @@ fn is_padding(character: char) -> bool {
     character.is_whitespace() || character == '\u{feff}'
 }
 
-/// Enough for ten thousand tokens.
-const FILE_SIZE_MAX: u64 = 1 << 20;
 const QUOTES: [char; 2] = ['"', '\''];
 const TYPOGRAPHIC_QUOTES: [char; 3] = ['“', '‘', '„'];
 const UNCLOSED_QUOTE: &str =
@@ -181,3 +159,6 @@ const AMBIGUOUS_HASH: &str =
     "the # may begin a comment or be part of the value: put the whole value in quotes";
 const AMBIGUOUS_QUOTES: &str = "only a part of the value is in quotes: remove them, or, if they \
     belong to it, enclose the whole value in the other kind";
+
+#[cfg(test)]
+mod tests;
