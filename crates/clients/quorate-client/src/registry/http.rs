@@ -10,6 +10,7 @@ use hyper_util::rt::TokioIo;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use std::time::Duration;
 use tokio::net::TcpStream;
+use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 /// An agent's response with status 200.
@@ -63,6 +64,7 @@ pub(super) async fn request_agent(
     Err(Error::Refused { agent: address.clone(), status: parts.status.as_u16(), text })
 }
 
+/// hyper-util's client would not do, because its timeout for connecting omits the DNS lookup.
 async fn connect_and_send(
     address: &str,
     request: Request<String>,
@@ -74,22 +76,14 @@ async fn connect_and_send(
     };
     let shaken = http1::handshake(TokioIo::new(stream)).await;
     let (mut sender, connection) = shaken.map_err(|error| error_with_cause(&error))?;
-    let conversation = async {
-        let response =
-            sender.send_request(request).await.map_err(|error| error_with_cause(&error))?;
-        let (parts, body) = response.into_parts();
-        let body = Limited::new(body, BODY_MAX).collect().await;
-        let body = body.map_err(|error| error_with_cause(&*error))?;
-        Ok(Response::from_parts(parts, body.to_bytes()))
-    };
-    let mut conversation = std::pin::pin!(conversation);
-    tokio::select! {
-        biased;
-        response = &mut conversation => return response,
-        _ = connection => {}
-    }
-    // The connection has closed, but the response may still be in the data that was read before.
-    conversation.await
+    // Dropping the set closes the connection, also after a timeout.
+    let mut driver = JoinSet::new();
+    driver.spawn(connection);
+    let response = sender.send_request(request).await.map_err(|error| error_with_cause(&error))?;
+    let (parts, body) = response.into_parts();
+    let body = Limited::new(body, BODY_MAX).collect().await;
+    let body = body.map_err(|error| error_with_cause(&*error))?;
+    Ok(Response::from_parts(parts, body.to_bytes()))
 }
 
 /// An error's message together with its cause, because hyper's own message is terse.
