@@ -228,3 +228,11 @@ async fn connect(url: Uri, tls: Option<Arc<tls::Client>>) -> io::Result<Box<dyn 
 
 const CONNECT_TIME_MAX: Duration = Duration::from_secs(10);
 const TEXT_SIZE_MAX: u64 = 64 << 20;
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn only_unreserved_characters_stay_unencoded() {
+        assert_eq!(super::percent_encode("a/b c?ä-._~"), "a%2Fb%20c%3F%C3%A4-._~");
+    }
+}

@@ -26,6 +26,12 @@ pub(crate) fn parse(text: &str) -> Option<i64> {
     Some(sign * sum)
 }
 
+/// Parses a duration in Go's format. `None` if it is invalid or negative.
+#[must_use]
+pub fn parse_duration(text: &str) -> Option<Duration> {
+    u64::try_from(parse(text)?).ok().map(Duration::from_nanos)
+}
+
 /// Converts a decimal number to nanoseconds. `size` is the length of the number's unit in
 /// nanoseconds.
 fn decimal_to_nanos(number: &str, size: i64) -> Option<i64> {

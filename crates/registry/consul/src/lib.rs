@@ -60,6 +60,7 @@ pub use ensemble_request::{
 };
 pub use external::datacenter_in_body;
 pub use filter::{Filter, FilterError};
+pub use go_duration::parse_duration;
 pub use options::no_path_to_dc_response;
 pub use routes::{AgentEndpoint, IMPORT_PATH, KEYRING_PATH, QuorumEndpoint, RequestDestination};
 

@@ -53,8 +53,12 @@ pub(crate) fn list_effective_settings(
         })
         .collect();
     let all = set.into_iter().chain(defaults);
-    all.map(|(name, (value, source))| EffectiveSetting { name, value: on_one_line(&value), source })
-        .collect()
+    all.map(|(name, (value, source))| EffectiveSetting {
+        name,
+        value: member_status::escape_unprintable(&value),
+        source,
+    })
+    .collect()
 }
 
 /// Returns the value of a default that depends on other settings.
@@ -98,10 +102,4 @@ fn computed_tls_default(name: &str, config: &Config) -> Option<String> {
         "allowReverseDnsLookup" => options.reverse_lookup.to_string(),
         _ => return None,
     })
-}
-
-fn on_one_line(value: &str) -> String {
-    let shown =
-        |it: char| if it.is_control() { it.escape_default().to_string() } else { it.into() };
-    value.chars().map(shown).collect()
 }

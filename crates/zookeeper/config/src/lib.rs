@@ -52,6 +52,7 @@ pub use sources::{ConfigSources, LoadedConfig};
 pub use start_script::{
     EnvLookupFn, START_SCRIPTS, ScriptFile, StartScriptKind, client_flags, variable_after_scripts,
 };
+pub use value::parse_size;
 
 /// Parses one `zoo.cfg`. Errors and warnings refer to the file as `name`.
 ///

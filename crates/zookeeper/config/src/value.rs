@@ -100,7 +100,7 @@ pub(crate) fn display_value(value_type: ValueType, text: &str) -> String {
     if shown.len() < text.len() {
         shown.push_str("...");
     }
-    shown.chars().map(|c| if c.is_control() { '\u{fffd}' } else { c }).collect()
+    member_status::escape_unprintable(&shown)
 }
 
 /// Longer values are truncated in messages, so that a message fits on one line.
@@ -146,8 +146,10 @@ fn parse_int(key: &KeyDefinition, text: &str) -> Option<(i64, Option<&'static st
     Some((if negative { -number } else { number }, note))
 }
 
-/// Parses a size as the JVM (`4g`), Kubernetes (`4Gi`) or people (`4 GB`) write it.
-fn parse_size(text: &str) -> Option<i64> {
+/// Parses a size as the JVM (`4g`), Kubernetes (`4Gi`) or people (`4 GB`) write it. All
+/// units are powers of 1024, as in the JVM; libraries read `4g` as a power of 1000.
+#[must_use]
+pub fn parse_size(text: &str) -> Option<i64> {
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let suffix = text[digits.len()..].to_ascii_lowercase();
     let power = match suffix.strip_suffix('b').unwrap_or(&suffix) {

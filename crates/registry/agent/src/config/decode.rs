@@ -60,7 +60,7 @@ impl<'a> ConfigField<'a> {
     }
 
     pub(crate) fn duration(&self) -> Result<Duration, ConfigDiagnostic> {
-        let duration = self.text().ok().and_then(parse_duration);
+        let duration = self.text().ok().and_then(consul::parse_duration);
         duration.ok_or_else(|| self.message("expected a duration such as \"10s\" or \"1h30m\""))
     }
 
@@ -131,35 +131,6 @@ pub(crate) fn parse_integer(text: &str) -> Option<i64> {
         None => text.parse().ok(),
     }
 }
-
-/// Parses a duration in Go's format. The duration must be neither negative nor too long for Go to
-/// represent.
-pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
-    let is_number = |c: char| c.is_ascii_digit() || c == '.';
-    let mut rest = if text == "0" { "0s" } else { text.strip_prefix('+').unwrap_or(text) };
-    let mut nanos = 0.0;
-    loop {
-        let (number, after) = rest.split_at(rest.find(|c| !is_number(c))?);
-        let (unit, after) = after.split_at(after.find(is_number).unwrap_or(after.len()));
-        let (_, unit_nanos) = DURATION_UNITS.iter().find(|(name, _)| *name == unit)?;
-        nanos += number.parse::<f64>().ok()? * unit_nanos;
-        rest = after;
-        if rest.is_empty() {
-            return (nanos < 9.2e18).then(|| Duration::from_nanos(nanos.round() as u64));
-        }
-    }
-}
-
-const DURATION_UNITS: [(&str, f64); 8] = [
-    ("ns", 1.0),
-    ("us", 1e3),
-    ("µs", 1e3),
-    ("μs", 1e3),
-    ("ms", 1e6),
-    ("s", 1e9),
-    ("m", 60e9),
-    ("h", 3600e9),
-];
 
 /// How many characters of a name are shown in messages. The limit is needed because each nested
 /// field copies the name.

@@ -2,7 +2,7 @@
 //!
 //! Source: `api/watch` in Consul.
 
-use crate::config::decode::{ConfigField, parse_duration};
+use crate::config::decode::ConfigField;
 use crate::config::definitions::{FieldKind, ObjectSchema, TENANCY, convert_object};
 use crate::config::message::{ConfigDiagnostic, SettingLocation, Warning};
 use crate::config::model::Secret;
@@ -187,7 +187,7 @@ fn parse_http_handler(
         headers,
         timeout: config["timeout"]
             .as_str()
-            .and_then(parse_duration)
+            .and_then(consul::parse_duration)
             .unwrap_or(HTTP_HANDLER_TIMEOUT),
         tls_skip_verify: config["tls_skip_verify"] == true,
     }))

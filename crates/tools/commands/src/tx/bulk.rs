@@ -2,9 +2,9 @@
 
 use crate::tx::TxConnectOptions;
 use crate::tx::operate::TxOperatorCommands;
-use crate::tx::show::escape_controls;
 use anyhow::{Result, anyhow, bail};
 use clap::Args;
+use member_status::escape_unprintable;
 use std::io::{IsTerminal, Write, stdin, stdout};
 use tx_server::{
     BulkAction, BulkPlan, InDoubtState, Requests, RestoredDecision, SagaScope, SelectedState,
@@ -96,7 +96,7 @@ async fn apply_to_all(
     is_confirmed: bool,
 ) -> Result<bool> {
     for failure in &doubts.survey.failures {
-        eprintln!("quorate: not checked: {}", escape_controls(failure));
+        eprintln!("quorate: not checked: {}", escape_unprintable(failure));
     }
     let plan = BulkPlan::new(action, selection, doubts);
     let (count, wording) = (plan.count(), Wording::of(action));
@@ -120,11 +120,11 @@ async fn apply_to_all(
     }
     // Once a saga has ended, nothing else tells the operator which work is left to do.
     for StepChange { id, step, .. } in plan.abandoned_steps() {
-        println!("{}", escape_controls(&format!("{id}: step {step}")));
+        println!("{}", escape_unprintable(&format!("{id}: step {step}")));
     }
     let failures = plan.apply(&tool.sagas, &tool.calls).await;
     for (id, error) in &failures {
-        eprintln!("quorate: {}", escape_controls(&format!("{id}: {error}")));
+        eprintln!("quorate: {}", escape_unprintable(&format!("{id}: {error}")));
     }
     println!("{} changed, {} failed", count - failures.len(), failures.len());
     Ok(failures.is_empty())

@@ -143,9 +143,9 @@ impl TxOperatorCommands {
             }
         };
         println!("{committed} branches committed, {rolled_back} rolled back");
-        last.failures
-            .iter()
-            .for_each(|failure| eprintln!("quorate: {}", show::escape_controls(failure)));
+        last.failures.iter().for_each(|failure| {
+            eprintln!("quorate: {}", member_status::escape_unprintable(failure))
+        });
         for branch in &last.unknown {
             eprintln!("quorate: the outcome of {branch} is unknown: see `quorate tx resolve`");
         }

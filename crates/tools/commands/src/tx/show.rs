@@ -1,5 +1,6 @@
 //! The text output of `quorate tx list`.
 
+use member_status::escape_unprintable;
 use quorate_tx::{InDoubtBranch, LockWaiter, TransactionOwner};
 use std::cmp::Reverse;
 use std::fmt::Write;
@@ -27,33 +28,34 @@ pub(crate) fn format_in_doubt(doubts: &InDoubtState) -> String {
             let _ = writeln!(
                 text,
                 "{transaction}: cannot finish its branch in {database}: {}",
-                escape_controls(error)
+                escape_unprintable(error)
             );
         }
     }
     for stuck in &doubts.steps {
-        let _ = writeln!(text, "{}: {}", stuck.transaction, escape_controls(&describe_step(stuck)));
+        let _ =
+            writeln!(text, "{}: {}", stuck.transaction, escape_unprintable(&describe_step(stuck)));
         text.extend(stuck.request.as_ref().map(format_request));
     }
     for saga in &doubts.suspended {
         text += &format_saga(saga, "suspended after a restore");
     }
     for (id, report) in &doubt_report.reports {
-        let _ = writeln!(text, "{}: {}", escape_controls(id), escape_controls(report));
+        let _ = writeln!(text, "{}: {}", escape_unprintable(id), escape_unprintable(report));
     }
     for LockWaiter { database, holder, statement } in &doubt_report.waiting {
         let _ = writeln!(
             text,
             "{database}: {} blocks: {}",
-            escape_controls(holder),
-            escape_controls(statement)
+            escape_unprintable(holder),
+            escape_unprintable(statement)
         );
     }
     for failure in &doubt_report.failures {
-        let _ = writeln!(text, "not checked: {}", escape_controls(failure));
+        let _ = writeln!(text, "not checked: {}", escape_unprintable(failure));
     }
     for warning in &doubt_report.warnings {
-        let _ = writeln!(text, "{}", escape_controls(warning));
+        let _ = writeln!(text, "{}", escape_unprintable(warning));
     }
     if !doubts.suspended.is_empty() {
         let _ = writeln!(
@@ -109,7 +111,7 @@ pub(crate) fn format_other_requests(doubts: &InDoubtState) -> String {
     for saga in doubts.sagas.iter().chain(&doubts.suspended) {
         for call in saga.calls.iter().filter(|call| !call.is_stuck) {
             let what = format!("the {} of step {}:", call.action.name(), call.step);
-            let _ = writeln!(text, "{}", escape_controls(&what));
+            let _ = writeln!(text, "{}", escape_unprintable(&what));
             text.extend(call.request.as_ref().map(format_request));
         }
     }
@@ -128,7 +130,7 @@ fn format_running_saga(saga: &UnfinishedSaga) -> String {
 
 fn format_saga(saga: &UnfinishedSaga, what: &str) -> String {
     let summary = &saga.summary;
-    escape_controls(&format!("{}: {}{what}", summary.id, format_name(summary))) + "\n"
+    escape_unprintable(&format!("{}: {}{what}", summary.id, format_name(summary))) + "\n"
 }
 
 /// A call, indented below its step.
@@ -136,7 +138,7 @@ fn format_request(request: &ManualRequest) -> String {
     let mut lines = vec![format!("{} {}", request.method, request.url)];
     lines.extend(request.headers.iter().map(|(name, value)| format!("{name}: {value}")));
     lines.extend(request.body.lines().map(str::to_owned));
-    lines.iter().map(|line| format!("  {}\n", escape_controls(line))).collect()
+    lines.iter().map(|line| format!("  {}\n", escape_unprintable(line))).collect()
 }
 
 fn format_name(summary: &Summary) -> String {
@@ -159,7 +161,7 @@ fn describe_step(stuck: &StuckStep) -> String {
 
 /// Describes what will happen to a branch next.
 fn describe_next_action(branch: &InDoubtBranch) -> String {
-    let text = escape_controls(&next_action(branch).0);
+    let text = escape_unprintable(&next_action(branch).0);
     match branch.owner == TransactionOwner::Unknown {
         true => format!("{text}: see `quorate tx resolve --help`"),
         false => text,
@@ -182,12 +184,7 @@ pub(crate) fn format_summary(summary: &Summary) -> String {
     let gid = gid.iter().map(|gid| format!("gid: {gid}"));
     let key = key.iter().map(|key| format!("key: {key}"));
     let lines = gid.chain(key).chain(steps).chain(reason).chain(state);
-    lines.map(|line| escape_controls(&line) + "\n").collect()
-}
-
-/// Replaces control characters, so that untrusted text cannot move the cursor or fake output lines.
-pub(crate) fn escape_controls(text: &str) -> String {
-    text.chars().map(|message| if message.is_control() { ' ' } else { message }).collect()
+    lines.map(|line| escape_unprintable(&line) + "\n").collect()
 }
 
 fn format_age(age: Duration) -> String {
@@ -236,7 +233,7 @@ mod tests {
         for line in [
             "12-1                 bank                1 min  committed; the next sweep will finish \
              it",
-            "13-1                 bank                1 min  in progress at app [2J",
+            "13-1                 bank                1 min  in progress at app\\u{1b}[2J",
             "bank: quorate/abcdefgh/12-1/0 blocks: UPDATE accounts",
         ] {
             assert!(shown.lines().any(|shown| shown == line), "{shown}");

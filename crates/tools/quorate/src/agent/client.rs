@@ -4,6 +4,7 @@ use super::migration::{self, ConsulFlags};
 use agent::ConsulStopCheck;
 use agent::{InstanceExplanation, percent_encode};
 use clap::{Args, Subcommand, ValueEnum};
+use member_status::escape_unprintable;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
@@ -276,7 +277,12 @@ fn print_members(mut members: Vec<ListedAgent>, out: &mut impl Write) -> io::Res
             4 => "failed",
             _ => "unknown",
         };
-        writeln!(out, "{:<24} {:<24} {status}", escape_controls(&name), format!("{addr}:{port}"))?;
+        writeln!(
+            out,
+            "{:<24} {:<24} {status}",
+            escape_unprintable(&name),
+            format!("{addr}:{port}")
+        )?;
     }
     Ok(())
 }
@@ -285,7 +291,7 @@ fn print_keys(sites: Vec<DatacenterKeyCounts>, out: &mut impl Write) -> io::Resu
     for DatacenterKeyCounts { datacenter, keys, primary_keys, num_nodes } in sites {
         for (key, has) in keys {
             let encrypt = primary_keys.get(&key).copied().unwrap_or(0);
-            let datacenter = escape_controls(&datacenter);
+            let datacenter = escape_unprintable(&datacenter);
             writeln!(
                 out,
                 "{key}  {datacenter}: {has} of {num_nodes} accept it, {encrypt} encrypt with it"
@@ -297,8 +303,8 @@ fn print_keys(sites: Vec<DatacenterKeyCounts>, out: &mut impl Write) -> io::Resu
 
 fn print_services(services: BTreeMap<String, Vec<String>>, out: &mut impl Write) -> io::Result<()> {
     for (name, tags) in services {
-        let tags: Vec<String> = tags.iter().map(|tag| escape_controls(tag)).collect();
-        writeln!(out, "{:<32} {}", escape_controls(&name), tags.join(", "))?;
+        let tags: Vec<String> = tags.iter().map(|tag| escape_unprintable(tag)).collect();
+        writeln!(out, "{:<32} {}", escape_unprintable(&name), tags.join(", "))?;
     }
     Ok(())
 }
@@ -317,40 +323,24 @@ fn print_instance_explanations(
         writeln!(
             out,
             "{} on {}, {}: {offered}, {status}",
-            escape_controls(&id),
-            escape_controls(&node),
-            escape_controls(&address)
+            escape_unprintable(&id),
+            escape_unprintable(&node),
+            escape_unprintable(&address)
         )?;
         for reason in reasons {
             let since = reason.for_seconds.map_or_else(String::new, |s| format!(", for {s} s"));
             writeln!(
                 out,
                 "  {} says{since}: {}",
-                escape_controls(&reason.who),
-                escape_controls(&reason.says)
+                escape_unprintable(&reason.who),
+                escape_unprintable(&reason.says)
             )?;
         }
     }
     Ok(())
 }
 
-/// Replaces control characters in untrusted text, so that a terminal cannot interpret them.
-pub(super) fn escape_controls(text: &str) -> String {
-    text.chars().map(|char| if char.is_control() { '\u{fffd}' } else { char }).collect()
-}
-
 /// The endpoint for the cluster's keyring.
 const KEYRING_PATH: &str = "/v1/operator/keyring";
 /// The timeout for an agent's response.
 const TIMEOUT: Duration = Duration::from_secs(60);
-
-#[cfg(test)]
-mod tests {
-    use super::{escape_controls, percent_encode};
-
-    #[test]
-    fn untrusted_text_is_escaped() {
-        assert_eq!(percent_encode("a/b c?ä"), "a%2Fb%20c%3F%C3%A4");
-        assert_eq!(escape_controls("a\u{1b}[31mb\n"), "a\u{fffd}[31mb\u{fffd}");
-    }
-}

@@ -1,8 +1,9 @@
 //! The commands that move ACLs, keys and sessions from Consul.
 
-use super::client::{AgentApiFlags, BoxError, escape_controls, read_index, send_request};
+use super::client::{AgentApiFlags, BoxError, read_index, send_request};
 use agent::{AclImportReport, ConsulExport, ConsulImportReport, ConsulStopCheck};
 use clap::Args;
+use member_status::escape_unprintable;
 use serde_json::{Value, json};
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
@@ -116,7 +117,7 @@ pub(super) fn import_consul(
         writeln!(out, "The agents serve keys and locks now.")?;
     }
     for problem in &external_problems {
-        eprintln!("left out: {}", escape_controls(problem));
+        eprintln!("left out: {}", escape_unprintable(problem));
     }
     let acl_problems = acls.map_or(0, |report| report.problems.len());
     require_no_problems(acl_problems + external_problems.len())
@@ -141,7 +142,7 @@ fn print_acl_report(report: &AclImportReport, out: &mut impl Write) -> std::io::
     writeln!(out, "imported: policies {policies}, roles {roles}, tokens {tokens}")?;
     writeln!(out, "deleted, because Consul no longer has them: {deleted}")?;
     for problem in problems {
-        writeln!(out, "left out: {}", escape_controls(problem))?;
+        writeln!(out, "left out: {}", escape_unprintable(problem))?;
     }
     Ok(())
 }

@@ -26,18 +26,9 @@ pub(crate) struct RotationSettings {
     pub(crate) keep: u32,
 }
 
-/// Parses a number of bytes, with an optional suffix K, M or G for powers of 1024.
-fn parse_size(text: &str) -> Result<u64, String> {
-    let digits = text.trim_end_matches(|c: char| !c.is_ascii_digit());
-    let unit = match &text[digits.len()..] {
-        "" => 1,
-        "K" | "k" => 1 << 10,
-        "M" | "m" => 1 << 20,
-        "G" | "g" => 1 << 30,
-        _ => return Err("expected a number of bytes, or one with K, M or G".to_owned()),
-    };
-    let number: u64 = digits.parse().map_err(|error| format!("{error}"))?;
-    number.checked_mul(unit).ok_or_else(|| "the size is too large".to_owned())
+fn parse_size(text: &str) -> Result<u64, &'static str> {
+    let size = config::parse_size(text).and_then(|size| u64::try_from(size).ok());
+    size.ok_or("expected a number of bytes, or one with K, M or G")
 }
 
 /// Makes all log files reopen before their next line, after logrotate has renamed them.

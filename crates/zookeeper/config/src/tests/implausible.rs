@@ -70,7 +70,7 @@ fn syntax_of_other_formats() {
         dataLogDir=/log ...: the comment is part of the value; move it to a line of its own
         dataLogDir=/log ...: the next setting is part of the value; move it to a line of its own
         dataLogDir=/log;: the semicolon is part of the path
-        dataLogDir=/zk�xn: a backslash starts an escape, such as \t; write / or \\
+        dataLogDir=/zk\txn: a backslash starts an escape, such as \t; write / or \\
         dataLogDir=/srv/${NAME}/log: variables are not expanded, so this text is used as it is
         dataLogDir=/srv/$USER/log: variables are not expanded, so this text is used as it is
         dataLogDir=/d/version-2/: the server appends version-2 itself, so it does not find the files that are directly in this directory; name the parent

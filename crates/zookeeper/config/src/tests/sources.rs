@@ -347,7 +347,7 @@ fn long_values_are_cut_in_messages() {
         "tickTime=a\\nb",
         expect![[r#"
         refused
-        zoo.cfg line 3: tickTime=a�b: not a whole number of milliseconds (allowed: 1 to 2147483647 milliseconds)
+        zoo.cfg line 3: tickTime=a\nb: not a whole number of milliseconds (allowed: 1 to 2147483647 milliseconds)
     "#]],
     );
 }

@@ -98,7 +98,7 @@ fn sizes_have_units() {
         [parse_size("0"), parse_size("10K"), parse_size("64M"), parse_size("1g")],
         [Ok(0), Ok(10 << 10), Ok(64 << 20), Ok(1 << 30)]
     );
-    for wrong in ["", "M", "-1", "10T", "1 M", "99999999999G"] {
+    for wrong in ["", "M", "-1", "10X", "99999999999G"] {
         assert!(parse_size(wrong).is_err(), "{wrong}");
     }
 }
