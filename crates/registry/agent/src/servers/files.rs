@@ -17,6 +17,7 @@ use super::connection::server_certificate_name;
 use crate::config::TlsVersion;
 use crate::config::options::{AgentOptions, RAFT_PORT};
 use crate::config::settings::tls_options;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rcgen::{CertificateParams, KeyPair};
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -272,16 +273,10 @@ impl DerivedIdentity {
 /// A node name as the host of a server line. Characters that a line cannot have are escaped, and so
 /// are the dots of a name that looks like an address.
 pub(super) fn host_label(name: &str) -> String {
-    let keeps_dots = name.parse::<IpAddr>().is_err();
-    let mut label = String::new();
-    for byte in name.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-_".contains(&byte) || (byte == b'.' && keeps_dots) {
-            label.push(byte.into());
-        } else {
-            write!(label, "%{byte:02X}").expect("memory never fails");
-        }
-    }
-    label
+    const IN_ADDRESS: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_');
+    const IN_NAME: &AsciiSet = &IN_ADDRESS.remove(b'.');
+    let encoded = if name.parse::<IpAddr>().is_ok() { IN_ADDRESS } else { IN_NAME };
+    utf8_percent_encode(name, encoded).to_string()
 }
 
 pub(super) fn label_of(server: &ServerSpec) -> &str {
@@ -362,5 +357,11 @@ mod tests {
         let certificate = |byte| DerivedIdentity::new(&[byte; 32]).certificate;
         assert_eq!(certificate(1), certificate(1));
         assert_ne!(certificate(1), certificate(2));
+    }
+
+    #[test]
+    fn host_labels_keep_their_stored_form() {
+        assert_eq!(super::host_label("a-1_b.c d:ü"), "a-1_b.c%20d%3A%C3%BC");
+        assert_eq!(super::host_label("10.0.0.1"), "10%2E0%2E0%2E1");
     }
 }

@@ -45,19 +45,7 @@ export function isJson(text) {
 /** @param {DisplayValue} value */
 export function bytesOf({ content, format }) {
   if (format !== "binary") return new TextEncoder().encode(content);
-  const characters = atob(content);
-  const bytes = new Uint8Array(characters.length);
-  for (let index = 0; index < bytes.length; index++) bytes[index] = characters.charCodeAt(index);
-  return bytes;
-}
-
-/** @param {Uint8Array} bytes */
-export function toBase64(bytes) {
-  let characters = "";
-  for (let start = 0; start < bytes.length; start += 8192) {
-    characters += String.fromCharCode(...bytes.subarray(start, start + 8192));
-  }
-  return btoa(characters);
+  return Uint8Array.fromBase64(content);
 }
 
 /**

@@ -7,7 +7,7 @@ import { Button, Callout, FileField } from "../kit/forms.js";
 import { Fragment, h, useMemo, useState } from "../kit/view.js";
 import { Choice, Toggle } from "../kit/widgets.js";
 import { FailureNote } from "../parts/loaded.js";
-import { bytesOf, toBase64, toText } from "./content.js";
+import { bytesOf, toText } from "./content.js";
 import { restoreLineEndings } from "./diff.js";
 
 /** Far above the servers' default limits. It keeps a wrongly chosen file from freezing the page. */
@@ -38,7 +38,7 @@ export const draftOf = ({ content, format, isGzip }) => ({
 export function draftValue({ text, original, isBinary, isGzip }) {
   if (!isBinary) return { content: restoreLineEndings(text, original), format: "text", isGzip };
   try {
-    return { content: btoa(atob(text)), format: "binary", isGzip };
+    return { content: Uint8Array.fromBase64(text).toBase64(), format: "binary", isGzip };
   } catch {
     throw new Error("The value is not valid Base64.");
   }
@@ -55,7 +55,7 @@ export function ValueInput({ draft, onChange, rows, hasFocus }) {
   /** @type {(bytes: Uint8Array, text: string | null) => void} */
   const replace = (bytes, text) => {
     const format = text === null ? "binary" : "text";
-    onChange(draftOf({ content: text ?? toBase64(bytes), format, isGzip: draft.isGzip }));
+    onChange(draftOf({ content: text ?? bytes.toBase64(), format, isGzip: draft.isGzip }));
   };
   /** @param {string} encoding */
   const convert = (encoding) =>

@@ -2,6 +2,8 @@
 
 use ensemble_status::{EnsembleStatus, LinkState, MemberLink, MemberState, Role};
 use member_status::escape_unprintable;
+use std::io::Write;
+use tabwriter::TabWriter;
 
 pub(super) fn format_status(status: &EnsembleStatus) -> String {
     let mut text = format!("{}\n", status.summary);
@@ -49,13 +51,28 @@ fn link_row(MemberLink { between: [a, b], state, detail }: &MemberLink) -> Vec<S
 }
 
 /// An empty line, and then the rows in aligned columns.
-fn format_table(titles: &[&str], mut rows: Vec<Vec<String>>) -> String {
-    rows.iter_mut().flatten().for_each(|cell| *cell = escape_unprintable(cell));
-    rows.insert(0, titles.iter().map(ToString::to_string).collect());
-    let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0);
-    let line = |row: &Vec<String>| {
-        let cells = row.iter().enumerate().map(|(at, cell)| format!("{cell:0$}  ", width(at)));
-        format!("\n{}", String::from_iter(cells).trim_end())
-    };
-    String::from_iter(rows.iter().map(line)) + "\n"
+fn format_table(titles: &[&str], rows: Vec<Vec<String>>) -> String {
+    let mut lines = vec![titles.join("\t")];
+    for row in rows {
+        lines.push(Vec::from_iter(row.iter().map(|cell| escape_unprintable(cell))).join("\t"));
+    }
+    let mut table = TabWriter::new(Vec::new());
+    writeln!(table, "{}", lines.join("\n")).expect("memory never fails");
+    let table = table.into_inner().expect("memory never fails");
+    let table = String::from_utf8_lossy(&table);
+    // An empty last cell leaves padding at the end of its line.
+    format!("\n{}\n", Vec::from_iter(table.lines().map(str::trim_end)).join("\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::format_table;
+
+    #[test]
+    fn columns_are_aligned_by_their_width_on_the_screen() {
+        let rows = [["äöü", "up", ""], ["日本", "a\tb", "why"]];
+        let rows = rows.map(|row| row.map(str::to_owned).to_vec()).to_vec();
+        let table = format_table(&["ID", "STATE", ""], rows);
+        assert_eq!(table, "\nID    STATE\näöü   up\n日本  a\\tb   why\n");
+    }
 }

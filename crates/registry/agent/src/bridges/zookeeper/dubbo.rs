@@ -4,7 +4,6 @@
 use crate::bridges::zookeeper::plan::{
     DiscoveredInstance, ExportedZnode, ParsedZnode, add_meta_pair,
 };
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use registry::model::{ServiceInstance, Weights};
 use registry::view;
 use std::collections::BTreeMap;
@@ -129,9 +128,7 @@ impl ProviderUrl<'_> {
 
 /// Encodes like Java's `URLEncoder`.
 fn url_encode(text: &str) -> String {
-    const ENCODED: &AsciiSet =
-        &NON_ALPHANUMERIC.remove(b' ').remove(b'.').remove(b'-').remove(b'*').remove(b'_');
-    utf8_percent_encode(text, ENCODED).to_string().replace(' ', "+")
+    form_urlencoded::byte_serialize(text.as_bytes()).collect()
 }
 
 /// Decodes like Java's `URLDecoder`, but rejects all malformed escapes and invalid UTF-8.

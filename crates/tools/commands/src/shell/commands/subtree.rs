@@ -7,6 +7,7 @@ use crate::shell::state::Shell;
 use crate::shell::subtree::{self, IN_FLIGHT_MAX};
 use quorate_client::Error;
 use quorate_client::subtree::{PathError, SubtreeDeleter};
+use wildmatch::WildMatch;
 
 /// The default of zkCli.
 const DELETE_BATCH_DEFAULT: usize = 1000;
@@ -82,7 +83,8 @@ pub(crate) async fn find(shell: &mut Shell, parsed: &ParsedLine) -> Result<(), C
     let (client, top) = (shell.client()?, parsed.path_argument(0));
     let mut paths = subtree::list_subtree(&client, top).await?;
     if let Some(glob) = parsed.flag_value("name") {
-        paths.retain(|path| matches_glob(glob, path.rsplit('/').next().unwrap_or_default()));
+        let glob = WildMatch::new(glob);
+        paths.retain(|path| glob.matches(path.rsplit('/').next().unwrap_or_default()));
     }
     let needs_data = parsed.flag_value("data").is_some();
     if !needs_data && !parsed.has_flag("e") {
@@ -117,50 +119,9 @@ pub(crate) async fn find(shell: &mut Shell, parsed: &ParsedLine) -> Result<(), C
     Ok(())
 }
 
-/// Whether a name matches a glob, in which `*` matches any characters and `?` matches one.
-fn matches_glob(glob: &str, name: &str) -> bool {
-    let (glob, name): (Vec<char>, Vec<char>) = (glob.chars().collect(), name.chars().collect());
-    let (mut g, mut n) = (0, 0);
-    // The position of the last `*` in the glob, and how far into the name that `*` has matched so
-    // far.
-    let mut star: Option<(usize, usize)> = None;
-    while n < name.len() {
-        match glob.get(g) {
-            Some('*') => {
-                star = Some((g, n));
-                g += 1;
-            }
-            Some(c) if *c == '?' || *c == name[n] => (g, n) = (g + 1, n + 1),
-            Some(_) | None => match &mut star {
-                Some((at, taken)) => {
-                    *taken += 1;
-                    (g, n) = (*at + 1, *taken);
-                }
-                None => return false,
-            },
-        }
-    }
-    glob[g..].iter().all(|c| *c == '*')
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{draw_tree, matches_glob};
-
-    #[test]
-    fn globs_match_whole_names() {
-        for (glob, name, want) in [
-            ("*", "", true),
-            ("a*c", "abbc", true),
-            ("a*c", "abcd", false),
-            ("?b*", "ab", true),
-            ("?b", "b", false),
-            ("*-*-x", "a-b-c-x", true),
-            ("", "a", false),
-        ] {
-            assert_eq!(matches_glob(glob, name), want, "{glob} {name}");
-        }
-    }
+    use super::draw_tree;
 
     #[test]
     fn tree_drawing_shows_the_hierarchy() {
