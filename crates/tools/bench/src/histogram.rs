@@ -1,28 +1,23 @@
-//! Counts latencies in buckets whose width grows with their value.
+//! Latencies in nanoseconds: an HdrHistogram, with the exact mean and maximum beside it.
 //!
-//! The histogram records nanoseconds, and reports counts, means and percentiles. The width of a
-//! bucket is at most 1/128 of its value, so a percentile is less than 1 % too high. Recording a
-//! value costs one index computation and one increment. Source: the layout of Gil Tene's
-//! HdrHistogram.
+//! The width of a bucket is at most 1/128 of its value, so a percentile is less than 1 % too high.
 
-/// The base-2 logarithm of the number of buckets per power of two.
-const PRECISION_BITS: u32 = 7;
-/// All values from 2 to the power of this constant upward share the last bucket. 2^38 ns is 275 s.
-const VALUE_BITS_MAX: u32 = 38;
-const BUCKETS: usize = ((VALUE_BITS_MAX - PRECISION_BITS + 1) as usize) << PRECISION_BITS;
+const SIGNIFICANT_DIGITS: u8 = 2;
+/// Longer latencies count as this one in percentiles. It is 275 s.
+const LATENCY_MAX_NANOS: u64 = 1 << 38;
 
 /// A histogram of durations in nanoseconds.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct Histogram {
-    counts: Vec<u64>,
-    count: u64,
+    buckets: hdrhistogram::Histogram<u64>,
     sum: u128,
     max: u64,
 }
 
 impl Default for Histogram {
     fn default() -> Histogram {
-        Histogram { counts: vec![0; BUCKETS], count: 0, sum: 0, max: 0 }
+        let buckets = hdrhistogram::Histogram::new_with_max(LATENCY_MAX_NANOS, SIGNIFICANT_DIGITS);
+        Histogram { buckets: buckets.expect("the bounds are valid"), sum: 0, max: 0 }
     }
 }
 
@@ -30,18 +25,14 @@ impl Histogram {
     /// Records one value, in ns.
     #[inline]
     pub fn record(&mut self, value: u64) {
-        self.counts[bucket_index(value)] += 1;
-        self.count += 1;
+        self.buckets.saturating_record(value);
         self.sum += u128::from(value);
         self.max = self.max.max(value);
     }
 
     /// Adds all values recorded in `other`.
     pub fn merge(&mut self, other: &Histogram) {
-        for (mine, theirs) in self.counts.iter_mut().zip(&other.counts) {
-            *mine += theirs;
-        }
-        self.count += other.count;
+        self.buckets.add(&other.buckets).expect("all histograms have the same bounds");
         self.sum += other.sum;
         self.max = self.max.max(other.max);
     }
@@ -49,7 +40,7 @@ impl Histogram {
     /// The number of values.
     #[must_use]
     pub fn count(&self) -> u64 {
-        self.count
+        self.buckets.len()
     }
 
     /// The exact largest value, in ns.
@@ -61,59 +52,27 @@ impl Histogram {
     /// The exact mean, in ns; 0 if there are no values.
     #[must_use]
     pub fn mean(&self) -> f64 {
-        if self.count == 0 { 0.0 } else { self.sum as f64 / self.count as f64 }
+        if self.buckets.is_empty() { 0.0 } else { self.sum as f64 / self.count() as f64 }
     }
 
     /// The given percentile in ns, rounded up to the end of its bucket; 0 if there are no values.
     #[must_use]
     pub fn percentile(&self, percent: f64) -> u64 {
-        let wanted = ((self.count as f64 * percent / 100.0).ceil() as u64).clamp(1, u64::MAX);
-        let mut seen = 0;
-        for (index, count) in self.counts.iter().enumerate() {
-            seen += count;
-            if seen >= wanted {
-                return bucket_upper_bound(index).min(self.max);
-            }
-        }
-        self.max
+        self.buckets.value_at_percentile(percent).min(self.max)
     }
-}
-
-#[inline]
-fn bucket_index(value: u64) -> usize {
-    let value = value.min((1 << VALUE_BITS_MAX) - 1);
-    let bits = u64::BITS - value.leading_zeros();
-    if bits <= PRECISION_BITS {
-        return value as usize;
-    }
-    // The leading bit selects the power of two, and the next PRECISION_BITS bits select the bucket
-    // within it.
-    let shift = bits - 1 - PRECISION_BITS;
-    ((shift as usize) << PRECISION_BITS) + (value >> shift) as usize
-}
-
-/// The largest value of a bucket.
-fn bucket_upper_bound(index: usize) -> u64 {
-    let shift = (index >> PRECISION_BITS).saturating_sub(1);
-    let within = index - (shift << PRECISION_BITS);
-    ((within as u64 + 1) << shift) - 1
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{BUCKETS, Histogram, VALUE_BITS_MAX, bucket_index, bucket_upper_bound};
+    use super::Histogram;
     use proptest::prelude::*;
 
     #[test]
-    fn buckets_are_contiguous() {
-        for index in 0..BUCKETS {
-            assert_eq!(bucket_index(bucket_upper_bound(index)), index);
-            if index + 1 < BUCKETS {
-                assert_eq!(bucket_index(bucket_upper_bound(index) + 1), index + 1);
-            }
-        }
-        assert_eq!(bucket_upper_bound(BUCKETS - 1), (1 << VALUE_BITS_MAX) - 1);
-        assert_eq!(bucket_index(u64::MAX), BUCKETS - 1);
+    fn a_latency_beyond_the_buckets_is_counted() {
+        let (mut all, mut one) = (Histogram::default(), Histogram::default());
+        one.record(1 << 50);
+        all.merge(&one);
+        assert_eq!((all.count(), all.max()), (1, 1 << 50));
     }
 
     #[test]
@@ -135,7 +94,7 @@ mod tests {
             }
             whole.merge(&half);
             values.sort_unstable();
-            let rank = ((values.len() as f64 * percent / 100.0).ceil() as usize).max(1);
+            let rank = ((percent / 100.0 * values.len() as f64).ceil() as usize).max(1);
             let truth = values[rank - 1];
             let told = whole.percentile(percent);
             prop_assert!(told >= truth && told <= truth + truth / 100 + 1, "{told} for {truth}");
