@@ -7,10 +7,11 @@ use crate::load::tally::{IntervalCounters, MeasurementWindow, WorkerMessage};
 use crate::load::worker::Worker;
 use crate::prepare::SetupSession;
 use crate::process::{self, ProcessUsage};
-use crate::progress::Progress;
+use crate::progress::{message_line, progress_line};
 use crate::report::outcome::{IntervalResult, MeasurementResult, ServerUsage};
 use crate::target::BenchmarkTarget;
 use anyhow::{Context, Result};
+use indicatif::ProgressBar;
 use std::collections::BTreeMap;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread;
@@ -86,7 +87,7 @@ struct ResultCollector<'a> {
     last_error: Option<String>,
     /// The resident memory of all servers before any session was opened, in bytes.
     idle_resident_bytes: u64,
-    progress: Progress,
+    progress: ProgressBar,
 }
 
 /// The resource usage up to a point in time.
@@ -120,7 +121,7 @@ impl<'a> ResultCollector<'a> {
             ended_at: 0,
             last_error: None,
             idle_resident_bytes: 0,
-            progress: Progress::new(format!("{name} {}", target.label)),
+            progress: message_line(),
         }
     }
 
@@ -142,7 +143,7 @@ impl<'a> ResultCollector<'a> {
         let before = self.sample_usage()?;
         self.receive_until(update, None)?;
         let after = self.sample_usage()?;
-        self.progress.finish();
+        self.progress.finish_and_clear();
         // All sessions must be closed before the nodes are removed. The channel disconnects when
         // all workers have closed their sessions.
         while let Ok(update) = update.recv() {
@@ -195,12 +196,10 @@ impl<'a> ResultCollector<'a> {
         if let Some(counters) = number.checked_sub(1).and_then(|before| self.intervals.get(&before))
         {
             let seconds = self.timing.interval as f64 / 1e9;
-            self.progress.show(&interval_result(
-                counters,
-                self.load.kind.counted_type_count(),
-                number,
-                seconds,
-            ));
+            let counted = self.load.kind.counted_type_count();
+            let result = interval_result(counters, counted, number, seconds);
+            let title = format!("{} {}", self.name, self.target.label);
+            self.progress.set_message(progress_line(&title, &result));
         }
     }
 

@@ -2,36 +2,15 @@
 
 use crate::report::outcome::IntervalResult;
 use crate::report::text::{format_count, format_duration};
-use std::io::{IsTerminal, Write, stderr};
+use indicatif::{ProgressBar, ProgressStyle};
 
-/// Rewrites one line of stderr, if stderr is a terminal.
-pub(crate) struct Progress {
-    title: String,
-    is_shown: bool,
+/// A line on stderr that shows its message, if stderr is a terminal.
+pub(crate) fn message_line() -> ProgressBar {
+    let style = ProgressStyle::with_template("{msg}").expect("the template is valid");
+    ProgressBar::no_length().with_style(style)
 }
 
-impl Progress {
-    pub(crate) fn new(title: String) -> Progress {
-        Progress { title, is_shown: stderr().is_terminal() }
-    }
-
-    pub(crate) fn show(&self, result: &IntervalResult) {
-        if self.is_shown {
-            let line = progress_line(&self.title, result);
-            // The measurement continues even if the terminal was closed.
-            let _ = write!(stderr(), "\r\x1b[K{line}");
-            let _ = stderr().flush();
-        }
-    }
-
-    pub(crate) fn finish(&self) {
-        if self.is_shown {
-            let _ = write!(stderr(), "\r\x1b[K");
-        }
-    }
-}
-
-fn progress_line(title: &str, result: &IntervalResult) -> String {
+pub(crate) fn progress_line(title: &str, result: &IntervalResult) -> String {
     let errors =
         if result.errors == 0 { String::new() } else { format!("  {} errors", result.errors) };
     format!(

@@ -28,7 +28,6 @@ mod lost_root;
 mod new_ensemble;
 mod plan;
 mod pod;
-mod progress;
 mod restore;
 mod retention;
 pub(crate) mod snapshot;

@@ -20,7 +20,6 @@ mod log;
 mod log_diff;
 mod log_summary;
 mod ncdu;
-mod progress;
 mod records;
 mod repair;
 mod slots;

@@ -8,6 +8,7 @@ pub mod control;
 pub mod group;
 pub mod inspect;
 pub mod lock;
+mod progress;
 pub mod shell;
 #[cfg(feature = "transactions")]
 pub mod tx;

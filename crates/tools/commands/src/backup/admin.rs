@@ -5,9 +5,9 @@
 //! another snapshot is requested.
 
 use crate::backup::copy::ReceivedSnapshot;
-use crate::backup::progress::Progress;
 use crate::backup::stream::copy_and_sync;
 use crate::backup::summary::summarize;
+use crate::progress::progress_line;
 use anyhow::{Result, anyhow, bail, ensure};
 use base::Zxid;
 use std::fs::File;
@@ -78,7 +78,7 @@ fn download_snapshot(mut response: StreamingResponse, path: &Path) -> Result<Opt
         let refusal = response.port_refusal();
         bail!(explain_failure(status, refusal, &response.text().unwrap_or_default()));
     }
-    let progress = Progress::new("receiving", size.unwrap_or(0));
+    let progress = progress_line("receiving", size.unwrap_or(0));
     let received = copy_and_sync(&mut response, &File::create(path)?, &progress)?;
     ensure!(
         size.is_none_or(|size| size == received),

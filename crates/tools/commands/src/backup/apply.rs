@@ -5,9 +5,9 @@
 //! overwritten. After a conflict or a connection loss, the ensemble's subtree is compared with the
 //! backup again, just as after an interrupted restore.
 
-use crate::backup::progress::Progress;
 use crate::connect::error_with_path;
 use anyhow::Result;
+use indicatif::ProgressBar;
 use quorate_client::{
     Bytes, Client, CreatedZnode, Error, OpResult, ResponseFuture, Stat, Transaction, ZnodeMode,
 };
@@ -59,7 +59,7 @@ enum InFlightWrite<'a> {
 pub(crate) async fn apply_plan(
     client: &Client,
     ops: &[ReconcileOp],
-    progress: &Progress,
+    progress: &ProgressBar,
 ) -> Result<RestoreAttemptOutcome> {
     let (mut write, mut rest) = (VecDeque::new(), ops);
     loop {
@@ -83,7 +83,7 @@ pub(crate) async fn apply_plan(
             }
         };
         match outcome {
-            Ok(()) => progress.add(count as u64),
+            Ok(()) => progress.inc(count as u64),
             Err((error, _)) if is_transient(&error) => {
                 return Ok(RestoreAttemptOutcome::CompareAgain);
             }

@@ -7,7 +7,7 @@
 //! a child in one transaction.
 
 use crate::backup::apply::{RestoreAttemptOutcome, apply_plan};
-use crate::backup::progress::Progress;
+use crate::progress::progress_line;
 use anyhow::{Context, Result, ensure};
 use quorate_client::{Client, Stat};
 use tree::reconcile::{ReconcileOp, counter_raise_steps};
@@ -71,7 +71,7 @@ async fn advance_counter(
 ) -> Result<RestoreAttemptOutcome> {
     let mut left = usize::try_from(to.saturating_sub(*from)).unwrap_or(0);
     ensure!(left <= RAISE_MAX, "its counter is behind by {left}, and the limit is {RAISE_MAX}");
-    let progress = Progress::new("raising a sequence counter", 2 * left as u64);
+    let progress = progress_line("raising a sequence counter", 2 * left as u64);
     let ops: Vec<ReconcileOp> =
         (0..left.min(RAISES_AT_ONCE)).flat_map(|_| counter_raise_steps(parent)).collect();
     while left > 0 {

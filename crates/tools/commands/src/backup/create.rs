@@ -5,13 +5,13 @@ use crate::backup::destination::{BackupDestination, StoredBackup, VerifiedBackup
 use crate::backup::directory::NO_LOG_TEXT;
 use crate::backup::history_point::HistoryPoint;
 use crate::backup::local::LocalServer;
-use crate::backup::progress::Progress;
 use crate::backup::retention::Retention;
 use crate::backup::snapshot::{self, INCOMPLETE_TEXT, TreeSnapshot};
 use crate::backup::stream::{Stream, copy_and_sync, stdout_file};
 use crate::backup::summary::StateFingerprint;
 use crate::backup::{admin, directory, from_nodes, live, subtree};
 use crate::connect::ConnectOptions;
+use crate::progress::progress_line;
 use anyhow::{Context, Result, ensure};
 use base::Zxid;
 use clap::{ArgGroup, Args};
@@ -129,7 +129,7 @@ pub(crate) fn run(arguments: &BackupArguments) -> Result<()> {
         let mut file = File::open(&backup.path)?;
         // The file lasts until it is closed, so a signal during the copy leaves nothing behind.
         drop(target);
-        let progress = Progress::new("writing", backup.size);
+        let progress = progress_line("writing", backup.size);
         copy_and_sync(&mut file, &stdout_file()?, &progress).context("stdout")?;
         drop(progress);
         eprintln!("quorate: {description}");

@@ -6,8 +6,8 @@
 
 use crate::backup::disk::ReadOnlyDisk;
 use crate::backup::history_point::{HistoryPoint, format_time};
-use crate::backup::progress::Progress;
 use crate::backup::snapshot::{TREE_CONFIG, TreeSnapshot, load};
+use crate::progress::progress_line;
 use anyhow::{Result, anyhow, bail, ensure};
 use base::{WallTime, Zxid};
 use jute::{Decode, Reader};
@@ -40,7 +40,7 @@ pub(crate) fn read_state(
     log: Option<&Path>,
     point: Option<HistoryPoint>,
 ) -> Result<TreeSnapshot> {
-    let disk = ReadOnlyDisk::new(Progress::new("bytes read", 0));
+    let disk = ReadOnlyDisk::new(progress_line("bytes read", 0));
     let (engine, dirs) = locate_engine_dirs(&disk, data, log)?;
     if engine != EngineKind::Zab {
         return state_from_journal(&journal_reader(&disk, engine, dirs), point);
@@ -89,7 +89,7 @@ pub(crate) const NO_LOG_TEXT: &str = "no transaction log, so writes after the sn
 /// # Errors
 /// If the directory cannot be listed.
 pub(crate) fn has_no_log(data: &Path) -> Result<bool> {
-    let disk = ReadOnlyDisk::new(Progress::new("bytes read", 0));
+    let disk = ReadOnlyDisk::new(progress_line("bytes read", 0));
     let (engine, dirs) = locate_engine_dirs(&disk, data, None)?;
     Ok(engine == EngineKind::Zab && list_logs(&disk, &dirs.logs())?.is_empty())
 }
@@ -266,7 +266,7 @@ pub(crate) fn active_engine_dirs(
     let (Ok(member), Ok(_)) = (data_root(data), log.map(data_root).transpose()) else {
         return Ok(None);
     };
-    let disk = ReadOnlyDisk::new(Progress::new("bytes read", 0));
+    let disk = ReadOnlyDisk::new(progress_line("bytes read", 0));
     if let Some(copy) =
         (EngineDirs { member: DataDirs::single(member) }).interrupted_recovery(&disk)?
     {

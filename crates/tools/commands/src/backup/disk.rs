@@ -4,27 +4,26 @@
 //! Recovery fsyncs a snapshot before it relies on it. Here fsync is a no-op, because the directory
 //! may belong to a running server or be on a read-only file system.
 
-use crate::backup::progress::Progress;
+use indicatif::ProgressBar;
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
 use storage::{Disk, DiskFile, ListedFile, StdDisk, StdFile};
 
 /// Read-only access to the file system, which reports the bytes read as progress.
 #[derive(Clone, Debug)]
 pub(crate) struct ReadOnlyDisk {
-    progress: Arc<Progress>,
+    progress: ProgressBar,
 }
 
 #[derive(Debug)]
 pub(crate) struct ReadOnlyFile {
     file: StdFile,
-    progress: Arc<Progress>,
+    progress: ProgressBar,
 }
 
 impl ReadOnlyDisk {
-    pub(crate) fn new(progress: Progress) -> ReadOnlyDisk {
-        ReadOnlyDisk { progress: Arc::new(progress) }
+    pub(crate) fn new(progress: ProgressBar) -> ReadOnlyDisk {
+        ReadOnlyDisk { progress }
     }
 }
 
@@ -48,7 +47,7 @@ impl Disk for ReadOnlyDisk {
     }
 
     fn open(&self, path: &Path) -> io::Result<ReadOnlyFile> {
-        Ok(ReadOnlyFile { file: StdDisk.open(path)?, progress: Arc::clone(&self.progress) })
+        Ok(ReadOnlyFile { file: StdDisk.open(path)?, progress: self.progress.clone() })
     }
 
     fn open_rw(&self, path: &Path) -> io::Result<ReadOnlyFile> {
@@ -71,7 +70,7 @@ impl Disk for ReadOnlyDisk {
 impl DiskFile for ReadOnlyFile {
     fn read_at(&self, offset: u64, buffer: &mut [u8]) -> io::Result<usize> {
         let read = self.file.read_at(offset, buffer)?;
-        self.progress.add(read as u64);
+        self.progress.inc(read as u64);
         Ok(read)
     }
 
@@ -88,7 +87,7 @@ impl DiskFile for ReadOnlyFile {
     }
 
     fn another(&self) -> io::Result<ReadOnlyFile> {
-        let progress = Arc::clone(&self.progress);
+        let progress = self.progress.clone();
         Ok(ReadOnlyFile { file: self.file.another()?, progress })
     }
 

@@ -7,9 +7,9 @@
 //!
 //! A client cannot see sessions, and cannot distinguish persistent, container and TTL nodes.
 
-use crate::backup::progress::Progress;
 use crate::backup::subtree::is_in_subtree;
 use crate::connect::error_with_path;
+use crate::progress::progress_line;
 use anyhow::{Result, bail};
 use quorate_client::subtree::page_if_too_large;
 use quorate_client::{
@@ -245,7 +245,7 @@ async fn read_queued_nodes(
     is_deep: bool,
     nodes: &mut NodesByPath,
 ) -> Result<()> {
-    let progress = Progress::new("nodes read", 0);
+    let progress = progress_line("nodes read", 0);
     let mut read = VecDeque::new();
     loop {
         while read.len() < IN_FLIGHT_MAX
@@ -262,7 +262,7 @@ async fn read_queued_nodes(
                 if is_deep && stat.num_children > 0 {
                     read.push_back(InFlightRead::Children(path.clone(), client.children(&path)));
                 }
-                progress.add(1);
+                progress.inc(1);
                 nodes.insert(path, FetchedNode { data, acl, stat });
             }
             Some(InFlightRead::Children(path, names)) => {

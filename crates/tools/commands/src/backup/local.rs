@@ -3,11 +3,11 @@
 
 use crate::backup::copy::ReceivedSnapshot;
 use crate::backup::pod::{self, PodFailure};
-use crate::backup::progress::Progress;
 use crate::backup::snapshot::reword_corruption_error;
 use crate::backup::stream::{Stream, copy_and_sync};
 use crate::backup::summary::summarize;
 use crate::control::ControlConnection;
+use crate::progress::progress_line;
 use anyhow::{Context, Result, bail};
 use base::Zxid;
 use std::fs::File;
@@ -100,7 +100,7 @@ impl IncomingSnapshot {
     /// Saves the snapshot in a temporary file in `dir`, and verifies it.
     pub(crate) fn save(mut self, dir: &Path) -> Result<ReceivedSnapshot> {
         let path = dir.join("received");
-        let progress = Progress::new("receiving", self.body.size);
+        let progress = progress_line("receiving", self.body.size);
         let saved =
             File::create(&path).and_then(|file| copy_and_sync(&mut self.body, &file, &progress));
         saved.with_context(|| path.display().to_string())?;

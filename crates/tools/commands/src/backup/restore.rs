@@ -9,12 +9,12 @@ use crate::backup::install::install_snapshot;
 use crate::backup::live;
 use crate::backup::new_ensemble::describe_suspended;
 use crate::backup::plan::{PathMapping, RestorePlan, StepDisplay};
-use crate::backup::progress::Progress;
 use crate::backup::snapshot::{INCOMPLETE_TEXT, TreeSnapshot, load};
 use crate::backup::stream::copy_and_sync;
 use crate::backup::subtree::{extract_subtree, is_in_subtree};
 use crate::connect::ConnectOptions;
 use crate::connect::chroot_of;
+use crate::progress::progress_line;
 use anyhow::{Result, bail, ensure};
 use clap::{ArgGroup, Args};
 use quorate_client::Client;
@@ -142,7 +142,7 @@ fn load_stdin() -> Result<TreeSnapshot> {
     ensure!(!stdin().is_terminal(), "stdin is a terminal: redirect it, or name a file");
     let dir = create_temp_dir(&std::env::temp_dir())?;
     let copy = dir.path().join("quorate-stdin");
-    copy_and_sync(&mut stdin(), &std::fs::File::create(&copy)?, &Progress::new("bytes read", 0))?;
+    copy_and_sync(&mut stdin(), &std::fs::File::create(&copy)?, &progress_line("bytes read", 0))?;
     load(&copy, None)
 }
 
@@ -208,7 +208,7 @@ async fn apply_until_equal(
             // now is it known how far each counter lags.
             advance_counters(client, &plan.counters).await
         } else {
-            let progress = Progress::new("restoring", plan.steps.len() as u64);
+            let progress = progress_line("restoring", plan.steps.len() as u64);
             match apply_plan(client, &plan.steps, &progress).await {
                 Err(error) if error.is::<NoRoom>() && !deletes_first && plan.has_deletions() => {
                     eprintln!("quorate: {error:#}: deleting first, to make room");

@@ -7,9 +7,9 @@
 
 use crate::backup::copy::CopiedSnapshot;
 use crate::backup::disk::ReadOnlyDisk;
-use crate::backup::progress::Progress;
 use crate::backup::subtree::is_in_subtree;
 use crate::backup::summary::StateFingerprint;
+use crate::progress::progress_line;
 use anyhow::{Context, Result, anyhow, bail};
 use base::Zxid;
 use jute::Encode;
@@ -147,7 +147,7 @@ pub(crate) fn load(path: &Path, begun: Option<Zxid>) -> Result<TreeSnapshot> {
 pub(crate) fn open_snapshot(path: &Path) -> Result<SnapshotReader<ReadOnlyDisk>> {
     let compression = detect_compression(path)?;
     let size = std::fs::metadata(path).with_context(|| path.display().to_string())?.len();
-    let disk = ReadOnlyDisk::new(Progress::new(&format!("reading {}", path.display()), size));
+    let disk = ReadOnlyDisk::new(progress_line(&format!("reading {}", path.display()), size));
     SnapshotReader::open(&disk, path, compression).map_err(reword_corruption_error)
 }
 
@@ -210,7 +210,7 @@ pub(crate) fn write(
     compression: Compression,
 ) -> Result<CopiedSnapshot> {
     let (tree, zxid) = (&snapshot.tree, snapshot.zxid);
-    let progress = Progress::new("writing", tree.node_count() as u64);
+    let progress = progress_line("writing", tree.node_count() as u64);
     let mut writer = SnapshotWriter::create(StdDisk, dir, zxid, compression)?;
     let mut walk = tree.begin_walk();
     writer.sessions(walk.sessions.iter().copied())?;
@@ -225,7 +225,7 @@ pub(crate) fn write(
             count += 1;
         });
         writer.write()?;
-        progress.add(count);
+        progress.inc(count);
         if !has_more {
             break;
         }

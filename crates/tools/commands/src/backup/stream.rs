@@ -1,6 +1,6 @@
 //! Lets the snapshot reader and writer, which expect files, work on a socket and on stdout.
 
-use crate::backup::progress::Progress;
+use indicatif::ProgressBar;
 use std::fs::File;
 use std::io::ErrorKind::{InvalidInput, Unsupported};
 use std::io::{self, Read, Write, stdout};
@@ -26,7 +26,7 @@ pub(crate) fn stdout_file() -> io::Result<File> {
 pub(crate) fn copy_and_sync(
     input: &mut impl Read,
     mut output: &File,
-    progress: &Progress,
+    progress: &ProgressBar,
 ) -> io::Result<u64> {
     let mut total = 0;
     loop {
@@ -35,7 +35,7 @@ pub(crate) fn copy_and_sync(
             return Ok(total);
         }
         total += copied;
-        progress.add(copied);
+        progress.inc(copied);
         sync_if_regular(output)?;
     }
 }

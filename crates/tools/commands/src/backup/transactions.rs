@@ -4,9 +4,9 @@ use crate::backup::directory::{
     JOURNAL_READS_MAX, LOG_ELSEWHERE_TEXT, READ_OPTIONS, journal_reader, locate_engine_dirs,
 };
 use crate::backup::disk::ReadOnlyDisk;
-use crate::backup::progress::Progress;
 use anyhow::{Context, Result, ensure};
 use base::Zxid;
+use indicatif::ProgressBar;
 use node::EngineKind;
 use node::migration::{MigrateError, PointInTimeReader};
 use std::ops::RangeInclusive;
@@ -27,7 +27,7 @@ pub(crate) fn visit_transactions(
     log: Option<&Path>,
     visit: Visitor<'_>,
 ) -> Result<Vec<RangeInclusive<Zxid>>> {
-    let disk = ReadOnlyDisk::new(Progress::hidden());
+    let disk = ReadOnlyDisk::new(ProgressBar::hidden());
     let (engine, dirs) = locate_engine_dirs(&disk, data, log)?;
     let logs = dirs.logs();
     let ranges = if engine == EngineKind::Zab {

@@ -4,11 +4,15 @@
 //! Invariant: a disk created by [`InspectionDisk::read_only`] never modifies a file, whatever the
 //! calling code does. Every write operation returns an error.
 
-use crate::inspect::progress::Progress;
+use crate::progress::progress_line;
+use indicatif::ProgressBar;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use storage::{Disk, DiskFile, ListedFile, StdDisk, StdFile};
+
+/// Smaller files are read too quickly to need progress.
+const PROGRESS_SIZE_MIN_BYTES: u64 = 64 << 20;
 
 /// A view of the file system.
 #[derive(Clone, Debug)]
@@ -31,7 +35,7 @@ struct LogFileAlias {
 pub(crate) struct InspectedFile {
     file: StdFile,
     is_writable: bool,
-    progress: Progress,
+    progress: ProgressBar,
 }
 
 impl InspectionDisk {
@@ -68,7 +72,12 @@ impl InspectionDisk {
     }
 
     fn wrap(&self, path: &Path, file: StdFile) -> io::Result<InspectedFile> {
-        let progress = Progress::new(path.display().to_string(), file.len()?);
+        let size = file.len()?;
+        let progress = if size >= PROGRESS_SIZE_MIN_BYTES {
+            progress_line(&path.display().to_string(), size)
+        } else {
+            ProgressBar::hidden()
+        };
         Ok(InspectedFile { file, is_writable: self.is_writable, progress })
     }
 }
