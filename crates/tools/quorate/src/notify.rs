@@ -1,5 +1,7 @@
 //! Reports the server's status to the process that started it, using systemd's `sd_notify`
 //! protocol: one datagram per step, sent to the socket in `NOTIFY_SOCKET`.
+//!
+//! The crate `sd-notify` cannot send to an abstract socket, and blocks if the reader is slow.
 
 use std::ffi::{OsStr, OsString};
 use std::io;

@@ -152,7 +152,8 @@ fn format_ratio(ratio: Option<Ratio>) -> String {
     ratio.map_or("-".to_owned(), |r| format!("{:.2} ({:.2}..{:.2})", r.mean, r.min, r.max))
 }
 
-/// Left-aligns the first column, and right-aligns the others.
+/// Left-aligns the first column, and right-aligns the others. `tabwriter` has one alignment for all
+/// columns.
 fn align_columns(rows: Vec<Vec<String>>) -> String {
     let columns = rows.first().map_or(0, Vec::len);
     let width = |column: usize| rows.iter().map(|row| row[column].len()).max().unwrap_or(0);

@@ -72,6 +72,8 @@ fn format_row(numbers: &[&str], name: &str) -> String {
     format!("{}  {}\n", numbers.join(" "), escape_unprintable(name))
 }
 
+/// Rounds down, so that a limit never appears higher than it is. The crate `bytesize` rounds to the
+/// nearest tenth, and would change the sizes that the manual shows.
 pub(crate) fn format_size(bytes: u64) -> String {
     let power = (bytes.max(1).ilog2() / 10).min(3);
     let tenths = (u128::from(bytes) * 10) >> (10 * power);
