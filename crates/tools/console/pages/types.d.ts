@@ -1,4 +1,4 @@
-// Generated from src/api by `UPDATE_EXPECT=1 cargo test -p console`.
+// Generated from src/api by `UPDATE_EXPECT=1 cargo test -p web-console`.
 
 /** The arguments and the result of each call. */
 export type Calls = {

@@ -19,7 +19,7 @@ fn the_page_has_the_types_of_the_json() {
         };
     }
     let text = [
-        "// Generated from src/api by `UPDATE_EXPECT=1 cargo test -p console`.\n\n",
+        "// Generated from src/api by `UPDATE_EXPECT=1 cargo test -p web-console`.\n\n",
         "/** The arguments and the result of each call. */\nexport type Calls = {\n",
         with_calls!(table),
         "};\n",
