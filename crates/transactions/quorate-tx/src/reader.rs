@@ -48,7 +48,7 @@ async fn follow_root(
 
 /// Of the parents that a survey reads, a process creates this one last.
 pub(crate) fn last_parent_path(root: &str) -> String {
-    format!("{root}/reports")
+    format!("{root}/{}", tx_layout::REPORTS)
 }
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);

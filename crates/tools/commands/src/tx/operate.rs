@@ -49,7 +49,7 @@ impl TxOperatorCommands {
         let session = self.coordinator.session();
         let (client, _) = session.client(ROOT_CHECK_MAX).await?;
         let root = session.root();
-        for child in ["leases", "outcomes"] {
+        for child in [tx_layout::LEASES, tx_layout::OUTCOMES] {
             let stat = client.exists(&format!("{root}/{child}")).await?;
             if stat.is_some_and(|stat| stat.cversion > 0) {
                 return Ok(true);
@@ -57,7 +57,7 @@ impl TxOperatorCommands {
         }
         // Nor does a program that retains no outcomes, which therefore counts only while it runs.
         let own = i32::from(self.access == ToolAccess::Write);
-        let live = client.exists(&format!("{root}/live")).await?;
+        let live = client.exists(&format!("{root}/{}", tx_layout::LIVE)).await?;
         Ok(live.is_some_and(|stat| stat.num_children > own))
     }
 
