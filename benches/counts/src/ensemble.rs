@@ -7,10 +7,8 @@
 use crate::batch::{Benchmark, BenchmarkRun};
 use crate::harness::NOW;
 use crate::requests::DATA;
-use base::{Lsn, NodeId, Rng, Time, Zxid};
-use broadcast::{
-    Engine, Input, ItemBytes, LinkId, Output, PortId, Proposal, RequestTag, ServingRole,
-};
+use base::{Lsn, Machine, NodeId, Rng, Time, Zxid};
+use broadcast::{Input, ItemBytes, LinkId, Output, PortId, Proposal, RequestTag, ServingRole};
 use bytes::Bytes;
 use raft::Raft;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -90,7 +88,7 @@ fn voters() -> raft::Configuration {
     raft::Configuration::new(members, []).expect("three voters")
 }
 
-impl<E: Engine> InMemoryEnsemble<E> {
+impl<E: Machine<Input = Input, Output = Output>> InMemoryEnsemble<E> {
     /// Starts three members and runs them until they have elected a leader.
     fn with_elected_leader(start: StartEngine<E>) -> InMemoryEnsemble<E> {
         let mut ensemble = InMemoryEnsemble {
@@ -170,7 +168,7 @@ impl<E: Engine> InMemoryEnsemble<E> {
             }
             Output::Close { link } => self.close((id, link)),
             Output::HeartbeatDue { link } => {
-                self.events.push_back((id, Input::Heartbeat { link, letter: Bytes::new() }));
+                self.events.push_back((id, Input::Heartbeat { link, message: Bytes::new() }));
             }
             _ => {}
         }
@@ -226,7 +224,10 @@ struct BroadcastBenchmark<E> {
 }
 
 /// Creates rounds of proposals. `together` is the number of proposals per round.
-fn set_up<E: Engine + 'static>(start: StartEngine<E>, together: usize) -> Box<dyn BenchmarkRun> {
+fn set_up<E: Machine<Input = Input, Output = Output> + 'static>(
+    start: StartEngine<E>,
+    together: usize,
+) -> Box<dyn BenchmarkRun> {
     let mut ensemble = InMemoryEnsemble::with_elected_leader(start);
     let primaries = ensemble.members.iter().filter_map(|(id, m)| Some((*id, m.leads_from?)));
     let (primaries, ends): (Vec<u64>, Vec<Zxid>) = primaries.unzip();
@@ -248,7 +249,7 @@ fn set_up<E: Engine + 'static>(start: StartEngine<E>, together: usize) -> Box<dy
     Box::new(BroadcastBenchmark { ensemble, rounds })
 }
 
-impl<E: Engine> BenchmarkRun for BroadcastBenchmark<E> {
+impl<E: Machine<Input = Input, Output = Output>> BenchmarkRun for BroadcastBenchmark<E> {
     fn run(&mut self) -> usize {
         for (primary, round) in self.rounds.drain(..) {
             self.ensemble.events.push_back((primary, Input::Proposed(round)));

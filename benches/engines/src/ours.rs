@@ -162,7 +162,7 @@ impl<E: Machine<Input = Input, Output = Output>> Members<E> {
                     self.members[to].links.push((theirs, id, link));
                 }
                 Output::HeartbeatDue { link } => {
-                    self.inbox.push_back((id, Input::Heartbeat { link, letter: Bytes::new() }));
+                    self.inbox.push_back((id, Input::Heartbeat { link, message: Bytes::new() }));
                 }
                 _ => {}
             }

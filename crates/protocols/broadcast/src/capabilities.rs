@@ -29,7 +29,7 @@ pub struct Capabilities {
     /// The engine's subdirectory of `dataDir` and `dataLogDir`; empty if the engine uses those
     /// directories directly. No two engines share a directory, so one cannot mistake another's data
     /// for its own.
-    pub folder: &'static str,
+    pub directory: &'static str,
     /// The kind of log that the engine stores in its directory, in addition to snapshots.
     pub store: LogFormat,
     /// Whether it orders transactions or requests.
@@ -84,7 +84,7 @@ impl EngineKind {
             EngineKind::Zab => Capabilities {
                 name: "zab",
                 title: "ZAB",
-                folder: "",
+                directory: "",
                 store: LogFormat::TxnLog,
                 order: OrderingMode::Transactions,
                 is_zookeepers: true,
@@ -97,7 +97,7 @@ impl EngineKind {
             EngineKind::Raft => Capabilities {
                 name: "raft",
                 title: "Raft",
-                folder: "raft",
+                directory: "raft",
                 store: LogFormat::Journal,
                 order: OrderingMode::Transactions,
                 is_zookeepers: false,
@@ -110,7 +110,7 @@ impl EngineKind {
             EngineKind::Paxos => Capabilities {
                 name: "paxos",
                 title: "Paxos",
-                folder: "paxos",
+                directory: "paxos",
                 store: LogFormat::Journal,
                 order: OrderingMode::Transactions,
                 is_zookeepers: false,
@@ -123,7 +123,7 @@ impl EngineKind {
             EngineKind::Totem => Capabilities {
                 name: "totem",
                 title: "Totem",
-                folder: "totem",
+                directory: "totem",
                 store: LogFormat::Journal,
                 order: OrderingMode::Requests,
                 is_zookeepers: false,
@@ -165,7 +165,7 @@ mod tests {
             assert_eq!(EngineKind::from_name(&one.name().to_uppercase()), Some(one));
             for other in &EngineKind::ALL[at + 1..] {
                 assert_ne!(one.name(), other.name());
-                assert_ne!(one.capabilities().folder, other.capabilities().folder);
+                assert_ne!(one.capabilities().directory, other.capabilities().directory);
             }
         }
         assert_eq!(EngineKind::from_name("none"), None);

@@ -136,7 +136,7 @@ pub enum Input {
     /// and are lost if the link fails.
     Forward {
         /// The message, opaque to the engine.
-        letter: Bytes,
+        message: Bytes,
     },
     /// The primary's service sends a message to a replica's service. The engine on the replica
     /// emits it as [`Output::Answered`], after all deliveries that the primary had already
@@ -145,7 +145,7 @@ pub enum Input {
         /// The link from [`Output::Forwarded`].
         to: LinkId,
         /// The message, opaque to the engine.
-        letter: Bytes,
+        message: Bytes,
     },
     /// The response of a replica's service to [`Output::HeartbeatDue`]. The service must respond
     /// immediately. With an engine that has no single primary, every member's service responds.
@@ -154,7 +154,7 @@ pub enum Input {
         /// that the service sends before it requests a read.
         link: LinkId,
         /// The report for the primary's service: the sessions that have been active on this member.
-        letter: Bytes,
+        message: Bytes,
     },
     /// An outgoing or incoming connection has been established. Until it goes down, data sent on it
     /// arrives exactly once, in order and without gaps.
@@ -323,12 +323,12 @@ pub enum Output {
         /// The member that sent the message.
         node: NodeId,
         /// The message.
-        letter: Bytes,
+        message: Bytes,
     },
     /// On a replica: a message from the primary's service.
     Answered {
         /// The message.
-        letter: Bytes,
+        message: Bytes,
     },
     /// The primary requests a heartbeat. The service immediately reports its active sessions with
     /// [`Input::Heartbeat`], so that the primary does not expire them. With an engine that orders
@@ -341,13 +341,13 @@ pub enum Output {
         link: LinkId,
     },
     /// On the primary: a replica's response to a heartbeat request, to be passed to the service.
-    HeartbeatHeard {
+    HeartbeatReceived {
         /// The connection on which the response arrived.
         from: LinkId,
         /// The member that sent the response.
         node: NodeId,
         /// The message.
-        letter: Bytes,
+        message: Bytes,
     },
     /// Accept connections on a port, replacing the channel's previous addresses.
     Listen {

@@ -4,7 +4,6 @@
 //! durable, in proposal order, and without gaps.
 
 use crate::contract::{Input, Output, Proposal};
-use crate::engine::Engine;
 use crate::record::Record;
 use crate::view::{RejectionReason, ServingRole, UndeliveredOutcome};
 use base::{Lsn, Machine, Time, Zxid};
@@ -99,8 +98,6 @@ impl Machine for StandaloneEngine {
         None
     }
 }
-
-impl Engine for StandaloneEngine {}
 
 #[cfg(test)]
 mod tests {

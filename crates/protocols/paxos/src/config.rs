@@ -32,7 +32,7 @@ pub struct Config {
     /// A function that extracts the new members from a reconfiguration item, and returns `None` for
     /// all other items. The engine calls it for every item, so it must be fast. It must also return
     /// the same result on every member.
-    pub names: fn(&[u8]) -> Option<Configuration>,
+    pub configuration_parser: fn(&[u8]) -> Option<Configuration>,
     /// Lets a leader answer linearizable reads without a heartbeat round while its lease lasts.
     /// Default: `None`, because leases depend on clocks: see [`LeaseConfig`].
     pub lease: Option<LeaseConfig>,
@@ -47,8 +47,18 @@ impl Config {
     pub fn new(me: NodeId, cluster: u64, initial: Configuration) -> Config {
         let listen = initial.addresses(me).cloned().unwrap_or_else(|| [].into());
         let (accept, priority, lease, limits) = (0, 0, None, ReplicationLimits::default());
-        let names = |_: &[u8]| None;
-        Config { me, cluster, listen, initial, accept, priority, names, lease, limits }
+        let configuration_parser = |_: &[u8]| None;
+        Config {
+            me,
+            cluster,
+            listen,
+            initial,
+            accept,
+            priority,
+            configuration_parser,
+            lease,
+            limits,
+        }
     }
 
     /// Sets how many voters must accept a value; the default is a majority. A smaller quorum makes

@@ -84,14 +84,14 @@ impl CommonMemberState {
         let RecoveredLog { base, slots, .. } = select_valid_log(bases, slots, applied);
         let base = base.unwrap_or_else(|| {
             let mut position = SlotPosition::default();
-            position.place.at = applied;
+            position.delivery.at = applied;
             let configuration = config.initial.clone();
             let base = position.encode(0, &MembersAndQuorums { configuration, accept });
             journal.persist(Record::Base(base.clone()), out);
             base
         });
         let retention = config.limits.retention();
-        let (configuration_parser, chosen) = (config.names, chosen.cast_unsigned());
+        let (configuration_parser, chosen) = (config.configuration_parser, chosen.cast_unsigned());
         let inputs =
             LogRecoveryInputs { base, slots, applied, chosen, retention, configuration_parser };
         let mut log = Log::recover(inputs, out)?;

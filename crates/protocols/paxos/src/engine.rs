@@ -13,7 +13,7 @@ use crate::leader::Leader;
 use crate::message::Message;
 use crate::proposer::Proposer;
 use base::{Machine, NodeId, Rng, Time};
-use broadcast::{Addresses, Engine, Input, LinkId, Output, RecoveredJournal, ServingRole};
+use broadcast::{Addresses, Input, LinkId, Output, RecoveredJournal, ServingRole};
 use replication::{
     AdmissionState, CorruptLogError, JournalSequencer, LISTEN_RETRY, PEERS, ReadIndexMessage,
     ReadRequester, emit,
@@ -251,14 +251,14 @@ impl Paxos {
             Message::Read(ReadIndexMessage::Response { number, at }) => {
                 self.core.service.read_answered(link, number, at, out);
             }
-            Message::Forward { letter: peer_message, .. } => {
-                self.handle_forwarded_request(from, link, peer_message, out)
+            Message::Forward { message, .. } => {
+                self.handle_forwarded_request(from, link, message, out)
             }
-            Message::Touch { letter: peer_message, .. } => {
-                self.core.service.handle_session_touch(from, link, peer_message, out)
+            Message::Touch { message, .. } => {
+                self.core.service.handle_session_touch(from, link, message, out)
             }
-            Message::Answer { behind, letter: peer_message, .. } => {
-                self.core.service.queue_answer(behind, peer_message);
+            Message::Answer { after, message, .. } => {
+                self.core.service.queue_answer(after, message);
                 self.core.service.release_answers(self.core.log.last_chosen_slot(), out);
             }
             Message::Greeting(..) => unreachable!("`Links` handles greetings"),
@@ -338,15 +338,15 @@ impl Paxos {
                 self.handle_read(ReadRequester::Local(context), level, now, out);
             }
             Input::TransferRequested { to } => self.hand_over(to, now, out),
-            Input::Forward { letter: message } => {
+            Input::Forward { message } => {
                 let ballot = self.core.promised;
-                self.core.send_to_primary(&Message::Forward { ballot, letter: message }, out);
+                self.core.send_to_primary(&Message::Forward { ballot, message }, out);
             }
-            Input::Answer { to, letter: message } => self.send_service_response(to, message, out),
-            Input::Heartbeat { link, letter: message } => {
+            Input::Answer { to, message } => self.send_service_response(to, message, out),
+            Input::Heartbeat { link, message } => {
                 if self.core.service.follows(link) {
                     let ballot = self.core.promised;
-                    self.core.send_to_primary(&Message::Touch { ballot, letter: message }, out);
+                    self.core.send_to_primary(&Message::Touch { ballot, message }, out);
                 }
             }
             Input::LinkUp { link, .. } => self.core.links.handle_link_up::<Message>(link, now, out),
@@ -410,5 +410,3 @@ impl Machine for Paxos {
         self.core.timers.deadline().into_iter().chain(self.core.links.deadline()).min()
     }
 }
-
-impl Engine for Paxos {}

@@ -25,7 +25,7 @@ impl replication::EngineMessage for Message {
         decode(frame, read_message)
     }
 
-    fn is_asked(&self) -> bool {
+    fn is_sent_by_dialler(&self) -> bool {
         match self {
             Message::Greeting(_, Some(_))
             | Message::Reach(_)
@@ -127,16 +127,14 @@ impl Message {
             }
             Message::HandOver { ballot } => put_ballot_and_numbers(out, HAND_OVER, *ballot, &[]),
             Message::Read(read) => read.put([READ, READ_ANSWER], out),
-            Message::Forward { ballot, letter: message } => {
+            Message::Forward { ballot, message } => {
                 put_service_message(out, FORWARD, *ballot, message)
             }
-            Message::Answer { ballot, behind, letter: message } => {
-                put_ballot_and_numbers(out, ANSWER, *ballot, &[*behind]);
+            Message::Answer { ballot, after, message } => {
+                put_ballot_and_numbers(out, ANSWER, *ballot, &[*after]);
                 out.put_slice(message);
             }
-            Message::Touch { ballot, letter: message } => {
-                put_service_message(out, TOUCH, *ballot, message)
-            }
+            Message::Touch { ballot, message } => put_service_message(out, TOUCH, *ballot, message),
         }
     }
 }
@@ -213,7 +211,7 @@ fn put_connectivity(out: &mut Vec<u8>, kind: u8, report: &ConnectivityReport) {
 }
 
 fn put_snapshot_base(out: &mut Vec<u8>, base: &SnapshotBase) {
-    put_words(out, &[base.history, base.mark.place.at.0.cast_unsigned()]);
+    put_words(out, &[base.history, base.mark.delivery.at.0.cast_unsigned()]);
     base.mark.put(out);
     base.members.encode(out);
 }
@@ -287,12 +285,12 @@ fn read_message(frame: &Bytes, body: &mut &[u8]) -> Result<Message, &'static str
         HAND_OVER => Message::HandOver { ballot: ballot(body)? },
         READ => Message::Read(ReadIndexMessage::read_request(body)?),
         READ_ANSWER => Message::Read(ReadIndexMessage::read_response(body)?),
-        FORWARD => Message::Forward { ballot: ballot(body)?, letter: take_rest(frame, body) },
+        FORWARD => Message::Forward { ballot: ballot(body)?, message: take_rest(frame, body) },
         ANSWER => {
-            let (ballot, [behind]) = read_ballot_and_numbers(body)?;
-            Message::Answer { ballot, behind, letter: take_rest(frame, body) }
+            let (ballot, [after]) = read_ballot_and_numbers(body)?;
+            Message::Answer { ballot, after, message: take_rest(frame, body) }
         }
-        TOUCH => Message::Touch { ballot: ballot(body)?, letter: take_rest(frame, body) },
+        TOUCH => Message::Touch { ballot: ballot(body)?, message: take_rest(frame, body) },
         _ => return Err("unknown message kind"),
     })
 }

@@ -248,8 +248,8 @@ impl Paxos {
         out: &mut Vec<Output>,
     ) {
         if self.core.service.is_primary() && self.core.links.is_ready(to) {
-            let (ballot, behind) = (self.core.promised, self.core.log.last_chosen_slot());
-            let message = Message::Answer { ballot, behind, letter: peer_message };
+            let (ballot, after) = (self.core.promised, self.core.log.last_chosen_slot());
+            let message = Message::Answer { ballot, after, message: peer_message };
             self.core.links.send(to, &message, Lsn::ZERO, out);
         }
     }
@@ -306,7 +306,7 @@ impl Leader {
         if state.config.limits.is_full(uncommitted, item.len(), ACCEPT_OVERHEAD + VALUE_OVERHEAD) {
             return Some(RejectionReason::Full);
         }
-        let target = (state.config.names)(item)?;
+        let target = (state.config.configuration_parser)(item)?;
         if !self.may_reconfigure(state) {
             return Some(RejectionReason::Reconfiguring);
         }
@@ -316,7 +316,8 @@ impl Leader {
 
     /// Whether a reconfiguration may start, which requires that no other is in progress.
     pub(crate) fn may_reconfigure(&self, state: &CommonMemberState) -> bool {
-        let changes = |proposal: &Proposal| (state.config.names)(&proposal.item).is_some();
+        let changes =
+            |proposal: &Proposal| (state.config.configuration_parser)(&proposal.item).is_some();
         self.barrier.is_none()
             && self.auto_reconfiguration.is_none()
             && state.is_reconfiguration_complete()

@@ -40,8 +40,8 @@
 //!   and give each item the next zxid. Snapshot the state at any time and then pass `Checkpointed`
 //!   to the engine, so that the log on disk can be compacted. A member that lags too far receives a
 //!   snapshot.
-//! - **Membership.** A reconfiguration is an item that [`Config::names`] recognises. The engine
-//!   delivers it once the new members have chosen a value of their own.
+//! - **Membership.** A reconfiguration is an item that [`Config::configuration_parser`] recognises.
+//!   The engine delivers it once the new members have chosen a value of their own.
 //!
 //! # Guarantees
 //! - At most one value is chosen per slot.

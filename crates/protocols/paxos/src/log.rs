@@ -120,7 +120,7 @@ impl Log {
             base: position,
             votes: VotesBySlot::default(),
             chosen: position.slot,
-            position: position.place,
+            position: position.delivery,
             held_reconfiguration: None,
             chosen_bytes: 0,
             unchosen_bytes: 0,
@@ -202,7 +202,7 @@ impl Log {
     /// The zxid of the value in this slot; the base's zxid if the slot is not in memory.
     pub(crate) fn zxid_at(&self, slot: u64) -> Zxid {
         let vote = (slot > self.base.slot).then(|| self.votes.from(slot).next()).flatten();
-        vote.map_or(self.base.place.at, |vote| vote.value.at)
+        vote.map_or(self.base.delivery.at, |vote| vote.value.at)
     }
 
     /// The votes from this slot on.
@@ -354,7 +354,7 @@ impl Log {
             if !self.retention.may_drop(last, delivered - last, self.chosen_bytes) {
                 return;
             }
-            self.base = SlotPosition { slot: last, place: *end };
+            self.base = SlotPosition { slot: last, delivery: *end };
             self.chosen_bytes -= bytes;
             self.votes.pop_oldest_batch();
             let last = self.base_candidates.last().map_or(self.disk_base, |position| position.slot);
@@ -374,7 +374,8 @@ impl Log {
         journal: &mut JournalSequencer,
         out: &mut Vec<Output>,
     ) {
-        let Some(position) = self.base_candidates.take_reached(|position| position.place.at <= at)
+        let Some(position) =
+            self.base_candidates.take_reached(|position| position.delivery.at <= at)
         else {
             return;
         };
@@ -403,7 +404,7 @@ impl Log {
                 rest.for_each(|(_, value)| position.advance(&value));
                 break;
             }
-            position = SlotPosition { slot: run.last(), place: *end };
+            position = SlotPosition { slot: run.last(), delivery: *end };
         }
         (position, Arc::clone(self.members_at(position.slot)))
     }
@@ -421,7 +422,7 @@ impl Log {
         journal: &mut JournalSequencer,
         out: &mut Vec<Output>,
     ) {
-        let (index, at) = (self.records.add(0, 0), position.place.at);
+        let (index, at) = (self.records.add(0, 0), position.delivery.at);
         let (kind, body) = (SlotKind::Empty, Bytes::new());
         let slot = LogSlot { index, period: position.ballot_round(), at, kind, body };
         journal.persist(Record::Slot(slot), out);
@@ -441,7 +442,7 @@ impl Log {
         self.chosen_bytes = 0;
         self.base = position;
         self.chosen = position.slot;
-        self.position = position.place;
+        self.position = position.delivery;
         self.disk_base = position.slot;
         self.held_reconfiguration = None;
         self.base_candidates = CompactionPoints::default();
@@ -472,7 +473,7 @@ impl Log {
 
 /// The members after this value, if it changes them.
 fn members_after<I: AsRef<[u8]>>(
-    names: fn(&[u8]) -> Option<Configuration>,
+    configuration_parser: fn(&[u8]) -> Option<Configuration>,
     now: &MembersAndQuorums,
     value: &SlotValue<I>,
 ) -> Option<MembersAndQuorums> {
@@ -480,7 +481,7 @@ fn members_after<I: AsRef<[u8]>>(
         SlotPayload::NoOp => None,
         SlotPayload::Item(item) => {
             let configuration = match value.item() {
-                Some(item) => names(item.as_ref())?,
+                Some(item) => configuration_parser(item.as_ref())?,
                 None => Configuration::decode(item.as_ref()).ok()?,
             };
             Some(MembersAndQuorums { configuration, accept: now.accept })

@@ -91,13 +91,13 @@ pub(crate) enum Message {
     /// A follower asks its leader when a read may run, or the leader responds.
     Read(ReadIndexMessage),
     /// From a replica's service to the primary's.
-    Forward { ballot: Ballot, letter: Bytes },
+    Forward { ballot: Ballot, message: Bytes },
     /// From the primary's service to a replica's service. The replica passes the message to its
-    /// service only after delivering the slot given in the field `behind`.
-    Answer { ballot: Ballot, behind: u64, letter: Bytes },
+    /// service only after delivering the slot given in the field `after`.
+    Answer { ballot: Ballot, after: u64, message: Bytes },
     /// The reply to a `Lead` message that has `beat` set. It carries a heartbeat from the
     /// follower's service to the leader's service.
-    Touch { ballot: Ballot, letter: Bytes },
+    Touch { ballot: Ballot, message: Bytes },
 }
 
 /// The base of the log that continues after a snapshot.

@@ -42,7 +42,7 @@ impl Paxos {
         }
         state.snapshot_fetcher.begin(
             link,
-            (position.place.at, (position, members)),
+            (position.delivery.at, (position, members)),
             &mut state.links,
             now,
             out,
@@ -55,7 +55,7 @@ impl Paxos {
         let state = &mut self.core;
         let Some(link) = state.snapshot_fetcher.link() else { return };
         let limits = state.config.limits;
-        if state.snapshot_fetcher.is_stalled(now, limits.snapshot_patience) {
+        if state.snapshot_fetcher.is_stalled(now, limits.snapshot_timeout) {
             return self.close_with_reason(
                 link,
                 "the snapshot transfer stalled".to_owned(),

@@ -72,7 +72,7 @@ impl World {
                     self.inbox.push_back((to, Input::LinkUp { link: theirs, channel }));
                 }
                 Output::HeartbeatDue { link } => {
-                    self.inbox.push_back((id, Input::Heartbeat { link, letter: Bytes::new() }));
+                    self.inbox.push_back((id, Input::Heartbeat { link, message: Bytes::new() }));
                 }
                 output => member.gated.push_back(output),
             }

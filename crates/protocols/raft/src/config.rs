@@ -26,7 +26,7 @@ pub struct Config {
     /// A function that extracts the new members from a reconfiguration item, and returns `None` for
     /// all other items. The engine calls it for every item, so it must be fast. It must also return
     /// the same result on every member.
-    pub names: fn(&[u8]) -> Option<Configuration>,
+    pub configuration_parser: fn(&[u8]) -> Option<Configuration>,
     /// PreVote: a member checks that it would be elected before it starts a new term. Default:
     /// true. Without it, a partitioned member returns with a later term and deposes a healthy
     /// leader (dissertation, section 9.6).
@@ -50,8 +50,18 @@ impl Config {
         let listen = initial.addresses(me).cloned().unwrap_or_else(|| [].into());
         let limits = ReplicationLimits::default();
         let (pre_vote, check_quorum, lease) = (true, true, None);
-        let names = |_: &[u8]| None;
-        Config { me, cluster, listen, initial, names, pre_vote, check_quorum, lease, limits }
+        let configuration_parser = |_: &[u8]| None;
+        Config {
+            me,
+            cluster,
+            listen,
+            initial,
+            configuration_parser,
+            pre_vote,
+            check_quorum,
+            lease,
+            limits,
+        }
     }
 
     /// Whether members in contact with their leader refuse to elect another. Leases depend on this

@@ -72,8 +72,14 @@ impl CommonMemberState {
     ) -> Result<CommonMemberState, String> {
         let PersistedState { term, vote, vote_term, bases, slots, applied, history, .. } = state;
         let stored = StoredLog { bases, slots, applied };
-        let mut log =
-            Log::open(stored, &config.initial, config.limits, config.names, &mut journal, out)?;
+        let mut log = Log::open(
+            stored,
+            &config.initial,
+            config.limits,
+            config.configuration_parser,
+            &mut journal,
+            out,
+        )?;
         let vote = (vote_term == term && term > 0).then_some(NodeId(vote.cast_unsigned()));
         let term = term.cast_unsigned();
         if log.last_term() > term {

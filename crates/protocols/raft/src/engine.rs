@@ -12,7 +12,7 @@ use crate::frames::Message;
 use crate::leader::Leader;
 use crate::snapshot::SnapshotMetadata;
 use base::{Machine, NodeId, Rng, Time};
-use broadcast::{Addresses, Engine, Input, LinkId, Output, RecoveredJournal, ServingRole};
+use broadcast::{Addresses, Input, LinkId, Output, RecoveredJournal, ServingRole};
 use bytes::Bytes;
 use replication::{
     AdmissionState, CorruptLogError, JournalSequencer, LISTEN_RETRY, LinkReadOutcome, PEERS,
@@ -325,14 +325,14 @@ impl Raft {
             Message::Read(ReadIndexMessage::Response { number, at }) => {
                 self.core.service.read_answered(link, number, at, out);
             }
-            Message::Forward { letter: peer_message, .. } => {
-                self.handle_forwarded_request(from, link, peer_message, out)
+            Message::Forward { message, .. } => {
+                self.handle_forwarded_request(from, link, message, out)
             }
-            Message::Touch { letter: peer_message, .. } => {
-                self.core.service.handle_session_touch(from, link, peer_message, out)
+            Message::Touch { message, .. } => {
+                self.core.service.handle_session_touch(from, link, message, out)
             }
-            Message::Answer { behind, letter: peer_message, .. } => {
-                self.core.service.queue_answer(behind, peer_message);
+            Message::Answer { after, message, .. } => {
+                self.core.service.queue_answer(after, message);
                 self.core.service.release_answers(self.core.log.committed(), out);
             }
             Message::Greeting(..) => unreachable!("`Links` handles greetings"),
@@ -409,15 +409,15 @@ impl Raft {
                 self.handle_read(ReadRequester::Local(context), level, now, out);
             }
             Input::TransferRequested { to } => self.transfer_leadership(to, now, out),
-            Input::Forward { letter: message } => {
+            Input::Forward { message } => {
                 let term = self.core.term;
-                self.core.send_to_primary(&Message::Forward { term, letter: message }, out);
+                self.core.send_to_primary(&Message::Forward { term, message }, out);
             }
-            Input::Answer { to, letter: message } => self.send_service_response(to, message, out),
-            Input::Heartbeat { link, letter: message } => {
+            Input::Answer { to, message } => self.send_service_response(to, message, out),
+            Input::Heartbeat { link, message } => {
                 if self.core.service.follows(link) {
                     let term = self.core.term;
-                    self.core.send_to_primary(&Message::Touch { term, letter: message }, out);
+                    self.core.send_to_primary(&Message::Touch { term, message }, out);
                 }
             }
             Input::LinkUp { link, .. } => self.core.links.handle_link_up::<Message>(link, now, out),
@@ -479,5 +479,3 @@ impl Machine for Raft {
         self.core.timers.deadline().into_iter().chain(self.core.links.deadline()).min()
     }
 }
-
-impl Engine for Raft {}

@@ -26,7 +26,7 @@ impl replication::EngineMessage for Message {
         decode(frame, read_message).and_then(check_range)
     }
 
-    fn is_asked(&self) -> bool {
+    fn is_sent_by_dialler(&self) -> bool {
         match self {
             Message::Greeting(_, Some(_))
             | Message::Vote { .. }
@@ -102,17 +102,13 @@ impl Message {
                 put_words(out, &[*term]);
             }
             Message::Read(read) => read.put([READ, READ_RESPONSE], out),
-            Message::Forward { term, letter: message } => {
-                put_service_message(out, FORWARD, *term, message)
-            }
-            Message::Answer { term, behind, letter: message } => {
+            Message::Forward { term, message } => put_service_message(out, FORWARD, *term, message),
+            Message::Answer { term, after, message } => {
                 out.put_u8(ANSWER);
-                put_words(out, &[*term, *behind]);
+                put_words(out, &[*term, *after]);
                 out.put_slice(message);
             }
-            Message::Touch { term, letter: message } => {
-                put_service_message(out, TOUCH, *term, message)
-            }
+            Message::Touch { term, message } => put_service_message(out, TOUCH, *term, message),
         }
     }
 }
@@ -230,15 +226,15 @@ fn read_message(frame: &Bytes, body: &mut &[u8]) -> Result<Message, &'static str
         READ_RESPONSE => Message::Read(ReadIndexMessage::read_response(body)?),
         FORWARD => {
             let [term] = read_words(body)?;
-            Message::Forward { term, letter: take_rest(frame, body) }
+            Message::Forward { term, message: take_rest(frame, body) }
         }
         ANSWER => {
-            let [term, behind] = read_words(body)?;
-            Message::Answer { term, behind, letter: take_rest(frame, body) }
+            let [term, after] = read_words(body)?;
+            Message::Answer { term, after, message: take_rest(frame, body) }
         }
         TOUCH => {
             let [term] = read_words(body)?;
-            Message::Touch { term, letter: take_rest(frame, body) }
+            Message::Touch { term, message: take_rest(frame, body) }
         }
         _ => return Err("unknown message kind"),
     })

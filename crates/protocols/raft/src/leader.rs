@@ -290,8 +290,8 @@ impl Raft {
         out: &mut Vec<Output>,
     ) {
         if self.core.service.is_primary() && self.core.links.is_ready(to) {
-            let (term, behind) = (self.core.term, self.core.log.committed());
-            let message = Message::Answer { term, behind, letter: peer_message };
+            let (term, after) = (self.core.term, self.core.log.committed());
+            let message = Message::Answer { term, after, message: peer_message };
             self.core.links.send(to, &message, base::Lsn::ZERO, out);
         }
     }

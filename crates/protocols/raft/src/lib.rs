@@ -32,8 +32,8 @@
 //!   3 and so on; the engine's own entries do not use up a zxid. Checkpoint the state at any time
 //!   and send `Checkpointed`, so that the log on disk can be compacted. A member that lags too far
 //!   receives a snapshot.
-//! - **Members.** To change the members, propose an item that [`Config::names`] recognises as a
-//!   reconfiguration; see [`Configuration`].
+//! - **Members.** To change the members, propose an item that [`Config::configuration_parser`]
+//!   recognises as a reconfiguration; see [`Configuration`].
 //!
 //! # Guarantees
 //! - There is at most one leader per term.

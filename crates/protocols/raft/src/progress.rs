@@ -193,7 +193,7 @@ impl Progress {
             }
             ReplicationState::Replicate | ReplicationState::Snapshot(_) => {
                 self.next = last + 1;
-                self.window.sent_behind_snapshot(last, bytes);
+                self.window.sent_after_snapshot(last, bytes);
             }
         }
     }

@@ -75,7 +75,7 @@ impl Raft {
         let state = &mut self.core;
         let Some(link) = state.snapshot_fetcher.link() else { return };
         let limits = state.config.limits;
-        if state.snapshot_fetcher.is_stalled(now, limits.snapshot_patience) {
+        if state.snapshot_fetcher.is_stalled(now, limits.snapshot_timeout) {
             return self.close_with_reason(
                 link,
                 "the snapshot transfer stalled".to_owned(),

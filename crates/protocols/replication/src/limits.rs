@@ -60,7 +60,7 @@ pub struct ReplicationLimits {
     /// How long a snapshot transfer may stall. Default: 10 s. After that the receiver closes the
     /// connection and the transfer restarts, so choose more than the longest pause of the sender's
     /// disk.
-    pub snapshot_patience: Duration,
+    pub snapshot_timeout: Duration,
     /// How many bytes of entries share one frame; a larger entry is sent alone. Default: 1 MiB.
     /// Must be well below `frame_size_max`.
     pub append_size_max: usize,
@@ -133,7 +133,7 @@ impl Default for ReplicationLimits {
             heartbeat: Duration::from_millis(100),
             connect_retry: Duration::from_millis(100),
             opening: Duration::from_secs(5),
-            snapshot_patience: Duration::from_secs(10),
+            snapshot_timeout: Duration::from_secs(10),
             append_size_max: 1 << 20,
             frame_size_max: 64 << 20,
             inflight_max: 256,

@@ -48,7 +48,7 @@ pub trait EngineMessage: Sized {
 
     /// Whether only the dialling side may send this message. If the accepting side sends it, the
     /// connection is closed for a protocol violation.
-    fn is_asked(&self) -> bool;
+    fn is_sent_by_dialler(&self) -> bool;
 
     /// The dialler's first message, addressed to the member that it expects.
     fn hello(greeting: HandshakeGreeting, to: NodeId) -> Self;
@@ -389,7 +389,7 @@ impl PeerLinks {
         let Some(node) = node else {
             return self.handle_greeting(id, &message, now, &mut AdmissionOutputs { journal, out });
         };
-        if message.is_asked() != id.is_accepted() {
+        if message.is_sent_by_dialler() != id.is_accepted() {
             return LinkReadOutcome::Bad(
                 "the peer sent a message in the wrong direction".to_owned(),
             );

@@ -95,7 +95,7 @@ impl Log {
         StoredLog { bases, slots, applied }: StoredLog,
         initial: &Configuration,
         limits: ReplicationLimits,
-        names: fn(&[u8]) -> Option<Configuration>,
+        configuration_parser: fn(&[u8]) -> Option<Configuration>,
         journal: &mut JournalSequencer,
         out: &mut Vec<Output>,
     ) -> Result<Log, String> {
@@ -110,7 +110,7 @@ impl Log {
             journal.persist(Record::Base(base.clone()), out);
             base
         });
-        Log::recover(base, slots, applied, limits.retention(), names)
+        Log::recover(base, slots, applied, limits.retention(), configuration_parser)
     }
 
     /// Recovers the log from disk. The entries that the service has already applied count as
@@ -422,7 +422,7 @@ impl Log {
                 self.base_candidates.push(self.base);
             }
         }
-        self.retention.needed_behind = None;
+        self.retention.needed_after = None;
         // Shrinking moves the remaining entries, so it waits until the last step.
         if self.base.index < limit
             && self.entries.capacity() > 4 * self.entries.len().max(SPARE_ENTRIES)

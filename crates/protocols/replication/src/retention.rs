@@ -15,14 +15,14 @@ pub struct RetentionPolicy {
     /// A member that is catching up needs the entries after this index. These entries are exempt
     /// from the `entries` limit, and may take up to four times `bytes`. The log resets this field
     /// on each delivery, so a stale value cannot survive a role change.
-    pub needed_behind: Option<u64>,
+    pub needed_after: Option<u64>,
 }
 
 impl RetentionPolicy {
     /// Keeps no more than these limits.
     #[must_use]
     pub const fn new(entries: usize, bytes: usize) -> RetentionPolicy {
-        RetentionPolicy { entries, bytes, needed_behind: None }
+        RetentionPolicy { entries, bytes, needed_after: None }
     }
 
     /// How many entries a log drops at most after it has delivered this many. When a member has
@@ -37,7 +37,7 @@ impl RetentionPolicy {
     #[must_use]
     #[inline]
     pub fn may_drop(&self, last: u64, rest: u64, bytes: usize) -> bool {
-        if self.needed_behind.is_some_and(|behind| last > behind) {
+        if self.needed_after.is_some_and(|index| last > index) {
             return bytes / CATCHING_UP_TIMES > self.bytes;
         }
         rest >= self.entries as u64 || (rest > 0 && bytes > self.bytes)
@@ -56,7 +56,7 @@ mod tests {
 
     #[test]
     fn needed_entries_stay_beyond_the_limits_and_not_without_bound() {
-        let retention = RetentionPolicy { needed_behind: Some(7), ..RetentionPolicy::new(2, 100) };
+        let retention = RetentionPolicy { needed_after: Some(7), ..RetentionPolicy::new(2, 100) };
         assert!(retention.may_drop(7, 2, 10) && retention.may_drop(7, 1, 101));
         assert!(!retention.may_drop(7, 1, 100) && !retention.may_drop(7, 0, 101));
         assert!(!retention.may_drop(8, 1000, 400) && retention.may_drop(8, 1000, 404));

@@ -142,7 +142,7 @@ impl ServiceRoleState {
         self.set_view(ServingRole::Primary { last }, out);
         for (node, from, message) in self.held_requests.drain(..) {
             if links.is_ready(from) {
-                out.push(Output::Forwarded { from, node, letter: message });
+                out.push(Output::Forwarded { from, node, message });
             }
         }
     }
@@ -158,7 +158,7 @@ impl ServiceRoleState {
         out: &mut Vec<Output>,
     ) {
         if self.is_primary() {
-            out.push(Output::Forwarded { from, node, letter: message });
+            out.push(Output::Forwarded { from, node, message });
         } else {
             self.held_requests.push((node, from, message));
         }
@@ -173,7 +173,7 @@ impl ServiceRoleState {
         out: &mut Vec<Output>,
     ) {
         if self.is_primary() {
-            out.push(Output::HeartbeatHeard { from, node, letter: message });
+            out.push(Output::HeartbeatReceived { from, node, message });
         }
     }
 
@@ -259,7 +259,7 @@ impl ServiceRoleState {
     pub fn release_answers(&mut self, committed: u64, out: &mut Vec<Output>) {
         let answers = &mut self.following.answers;
         while let Some((_, message)) = answers.pop_front_if(|(after, _)| *after <= committed) {
-            out.push(Output::Answered { letter: message });
+            out.push(Output::Answered { message });
         }
     }
 

@@ -35,7 +35,7 @@ impl InflightWindow {
 
     /// Like [`InflightWindow::sent`], for a frame that follows a snapshot. There may be millions of
     /// those, so small ones share a record.
-    pub fn sent_behind_snapshot(&mut self, last: u64, bytes: usize) {
+    pub fn sent_after_snapshot(&mut self, last: u64, bytes: usize) {
         let is_long = self.frames.len() >= SEPARATE_FRAMES_MAX;
         let merged = self.frames.pop_back_if(|(_, size)| is_long && *size < MERGED_BYTES_MAX);
         self.frames.push_back((last, bytes + merged.map_or(0, |(_, size)| size)));
@@ -67,7 +67,7 @@ mod tests {
     #[test]
     fn long_backlog_takes_few_records_and_drains_completely() {
         let mut window = InflightWindow::default();
-        (1..=1_000_000).for_each(|index| window.sent_behind_snapshot(index, 100));
+        (1..=1_000_000).for_each(|index| window.sent_after_snapshot(index, 100));
         assert!(window.frames.len() < 2 * SEPARATE_FRAMES_MAX, "{}", window.frames.len());
         window.release_upto(900_000);
         assert!(window.has_backlog(19_000_000) && !window.has_backlog(21_000_000));

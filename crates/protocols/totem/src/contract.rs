@@ -33,7 +33,7 @@ pub enum Input {
     Allowed(BTreeSet<NodeId>),
     /// The nodes to prefer: if some nodes cannot reach each other, nodes outside this set are
     /// excluded first.
-    Vital(BTreeSet<NodeId>),
+    Preferred(BTreeSet<NodeId>),
     /// Messages to broadcast to all members, in this order. None may be larger than
     /// [`SizeLimits::message`](crate::SizeLimits).
     Submitted(Vec<(Bytes, DeliveryGuarantee)>),

@@ -55,7 +55,7 @@ pub(crate) struct GatherState {
     /// Whether this node has already waited once for the others to proceed.
     has_waited: bool,
     /// The preferred nodes, which are excluded only after all others.
-    vital: BTreeSet<NodeId>,
+    preferred: BTreeSet<NodeId>,
 }
 
 impl GatherState {
@@ -102,16 +102,18 @@ impl GatherState {
     }
 
     /// A fully connected subset of the members. Nodes are removed one at a time until the rest are
-    /// fully connected. Non-vital nodes are removed first. Ties are broken by the fewest links, and
-    /// then by the largest id. The order is deterministic, so all nodes choose the same subset.
+    /// fully connected. Nodes that are not preferred are removed first. Ties are broken by the
+    /// fewest links, and then by the largest id. The order is deterministic, so all nodes choose
+    /// the same subset.
     fn fully_connected_subset(&self) -> BTreeSet<NodeId> {
         let mut circle = self.members();
         loop {
             let links = |node: &NodeId| {
                 circle.iter().filter(|other| self.are_connected(*node, **other)).count()
             };
-            let all =
-                circle.iter().map(|node| (self.vital.contains(node), links(node), Reverse(*node)));
+            let all = circle
+                .iter()
+                .map(|node| (self.preferred.contains(node), links(node), Reverse(*node)));
             let worst = all.filter(|(_, links, _)| *links < circle.len()).min();
             let Some((_, _, Reverse(node))) = worst else { return circle };
             circle.remove(&node);
@@ -167,7 +169,7 @@ impl Ring {
         self.bans.retain(|_, ban| now < ban.until);
         failed.extend(self.bans.keys().filter(|node| nodes.contains(node)));
         let (agreed, has_waited) = ([me].into(), false);
-        let vital = self.vital.clone();
+        let preferred = self.preferred.clone();
         let gather = GatherState {
             me,
             nodes,
@@ -176,7 +178,7 @@ impl Ring {
             receives_from,
             has_waited_for_silent,
             has_waited,
-            vital,
+            preferred,
         };
         self.state = ProtocolState::Gather(gather);
         (self.held_token, self.last_sent_token, self.stuck) = (None, None, [None; 2]);

@@ -65,9 +65,7 @@ use crate::contract::{self, DiagnosticEvent};
 use crate::{Ring, RingId};
 use announcements::SettingsAnnouncement;
 use base::{Lsn, Machine, NodeId, Rng, Time, Timers, Zxid};
-use broadcast::{
-    Addresses, Engine, Input, ItemBatch, LinkId, Output, Record, RequestTag, ServingRole,
-};
+use broadcast::{Addresses, Input, ItemBatch, LinkId, Output, Record, RequestTag, ServingRole};
 use epochs::EpochPhase;
 use message::{LinkMessage, OrderedMessage};
 use packet_map::PacketDurabilityTracker;
@@ -230,8 +228,8 @@ impl Replica {
         out: &mut Vec<Output>,
     ) -> Result<Replica, CorruptLogError> {
         let PersistedState { ring, epoch, history, bases, slots, applied, .. } = state;
-        let (stored, names) = (StoredLog { bases, slots, applied }, |_: &[u8]| None);
-        let log = Log::open(stored, &config.initial, config.limits, names, &mut journal, out);
+        let stored = StoredLog { bases, slots, applied };
+        let log = Log::open(stored, &config.initial, config.limits, |_| None, &mut journal, out);
         let mut log = log.map_err(CorruptLogError)?;
         log.initialize_origin(&mut admission, &mut rng, &mut journal, out);
         let is_lost = !admission.may_vote();
@@ -435,9 +433,7 @@ impl Machine for Replica {
             Input::TimerExpired => self.handle_timeout(now, out),
             Input::Proposed(proposals) => self.propose(now, &proposals),
             Input::ReadRequested { context: tag, .. } => self.handle_read(now, tag),
-            Input::Heartbeat { link, letter: message } => {
-                self.report_sessions(link, message, now, out)
-            }
+            Input::Heartbeat { link, message } => self.report_sessions(link, message, now, out),
             Input::LinkUp { link, channel: DATAGRAMS } => self.handle_udp_link_up(link, now, out),
             Input::LinkUp { link, .. } => self.links.handle_link_up::<LinkMessage>(link, now, out),
             Input::LinkDown { link, .. } => self.link_down(link, now, out),
@@ -479,8 +475,6 @@ impl Machine for Replica {
         own.chain(self.ring.deadline()).min()
     }
 }
-
-impl Engine for Replica {}
 
 fn emit_event(event: EnsembleEvent, out: &mut Vec<Output>) {
     out.push(Output::Trace(trace::Event::Ensemble(event)));

@@ -54,8 +54,8 @@ pub struct Ring {
     /// For each node, how often it has been banned because it did not agree on a ring's members.
     /// The count restarts when the node is in a ring with this member again.
     pub(crate) ban_counts: BTreeMap<NodeId, u32>,
-    /// See [`Input::Vital`].
-    pub(crate) vital: BTreeSet<NodeId>,
+    /// See [`Input::Preferred`].
+    pub(crate) preferred: BTreeSet<NodeId>,
     /// The token, while this member holds it.
     pub(crate) held_token: Option<Token>,
     /// The last token sent, and its recipient, for retransmission.
@@ -134,7 +134,7 @@ impl Ring {
             allowed: None,
             bans: BTreeMap::new(),
             ban_counts: BTreeMap::new(),
-            vital: BTreeSet::new(),
+            preferred: BTreeSet::new(),
             held_token: None,
             last_sent_token: None,
             stuck: [None; 2],
@@ -439,7 +439,7 @@ impl Machine for Ring {
             Input::Received { from, datagram } => self.handle_datagram(now, from, &datagram, out),
             Input::Closed { node } => self.handle_node_exit(now, node, out),
             Input::Opened => self.send_join(now, out),
-            Input::Vital(nodes) => self.vital = nodes.into_iter().collect(),
+            Input::Preferred(nodes) => self.preferred = nodes.into_iter().collect(),
             Input::Allowed(nodes) => {
                 self.allowed = Some(nodes.into_iter().collect());
                 if self

@@ -12,8 +12,8 @@ use crate::learner::LearnerState;
 use crate::{ELECTION, OBSERVERS, QUORUM};
 use base::{Lsn, Machine, NodeId, Time};
 use broadcast::{
-    Engine, Input, LinkId, Output, PortId, Proposal, ReadLevel, RejectionReason, RequestTag,
-    ServingRole, UndeliveredOutcome,
+    Input, LinkId, Output, PortId, Proposal, ReadLevel, RejectionReason, RequestTag, ServingRole,
+    UndeliveredOutcome,
 };
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -413,17 +413,17 @@ impl Machine for Zab {
             Input::TimerExpired => self.handle_timeout(now, out),
             Input::Proposed(proposals) => self.propose(proposals, now, out),
             Input::ReadRequested { context: tag, level } => self.handle_read(tag, level, out),
-            Input::Forward { letter: message } => {
+            Input::Forward { message } => {
                 if let Role::Learning(state) = &mut self.role {
                     state.forward_to_leader(message, out);
                 }
             }
-            Input::Answer { to, letter: message } => {
+            Input::Answer { to, message } => {
                 if let Role::Leading(leader_state) = &self.role {
                     leader_state.send_service_response(to, message, out);
                 }
             }
-            Input::Heartbeat { link, letter: message } => {
+            Input::Heartbeat { link, message } => {
                 if let Role::Learning(state) = &mut self.role
                     && state.owns_link(link)
                 {
@@ -491,5 +491,3 @@ impl Machine for Zab {
         Some(self.mesh.deadline().map_or(role, |at| at.min(role)))
     }
 }
-
-impl Engine for Zab {}

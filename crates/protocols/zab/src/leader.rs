@@ -351,12 +351,12 @@ impl LeaderState {
                     learner.acked_ping_round = round;
                 }
                 let message = packet.data.map_or_else(Bytes::new, |data| frame.slice_ref(data));
-                out.push(Output::HeartbeatHeard { from: link, node, letter: message });
+                out.push(Output::HeartbeatReceived { from: link, node, message });
                 self.advance_reads(state, out);
             }
             Some(PacketKind::Request | PacketKind::Revalidate) => {
                 if self.is_established() {
-                    out.push(Output::Forwarded { from: link, node, letter: frame.clone() });
+                    out.push(Output::Forwarded { from: link, node, message: frame.clone() });
                 }
             }
             Some(_) | None => {} // a late progress report, or a packet that no learner sends

@@ -456,7 +456,7 @@ fn draw_raft_paxos_limits(tick: Duration, rng: &mut Rng) -> raft::ReplicationLim
         heartbeat: (election_timeout / *rng.pick(&[4, 10])).min(tick / 2),
         connect_retry: election_timeout / 10,
         opening: election_timeout * 4,
-        snapshot_patience: election_timeout * 10,
+        snapshot_timeout: election_timeout * 10,
         append_size_max: *rng.pick(&[300, 5000, 1 << 20]),
         inflight_max: *rng.pick(&[3, 256]),
         recent_entries: *rng.pick(&[1, 20, 500]),

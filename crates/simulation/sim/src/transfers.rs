@@ -33,7 +33,7 @@ impl World {
         let ensemble = self.options.ensemble.as_ref().filter(|it| it.has_slow_transfers)?;
         let timeout = match &ensemble.engine {
             Engine::Raft(limits) | Engine::Paxos(limits) | Engine::Totem(limits) => {
-                limits.snapshot_patience
+                limits.snapshot_timeout
             }
             Engine::Zab | Engine::Other(_) => {
                 ensemble.limits.init_time().max(ensemble.limits.sync_time())

@@ -31,7 +31,7 @@ fn calm_options(engine: EngineKind, seed: u64) -> (Options, Duration) {
     if let Engine::Raft(limits) | Engine::Paxos(limits) | Engine::Totem(limits) =
         &mut ensemble.engine
     {
-        (limits.recent_entries, limits.inflight_max, timeout) = (1, 256, limits.snapshot_patience);
+        (limits.recent_entries, limits.inflight_max, timeout) = (1, 256, limits.snapshot_timeout);
         limits.inflight_bytes_max = 16 << 10;
     }
     (options.think, options.data_max, options.bulk) = (timeout / 20, 64, false);

@@ -56,7 +56,7 @@ fn purge_old_files(arguments: &Arguments) -> Result<(), String> {
 fn configured_directories(file: &Path) -> Result<DataDirs, String> {
     let config = config_sources::load_config(file)?;
     let engine = config.ensemble.as_ref().map(|ensemble| ensemble.engine.kind);
-    let directory = engine.map_or("", |engine| engine.capabilities().folder);
+    let directory = engine.map_or("", |engine| engine.capabilities().directory);
     let dir = |dir: &Path| if directory.is_empty() { dir.to_owned() } else { dir.join(directory) };
     Ok(DataDirs { data: dir(&config.storage.data_dir), log: dir(&config.storage.data_log_dir) })
 }

@@ -60,7 +60,7 @@ pub use recovery::{
 pub use replication::{MembershipStatus, SettingDifference};
 pub use shared::{SharedTreeAccess, SingleThreadState, SingleThreadTreeAccess};
 pub use snapshot::{SnapshotOptions, SnapshotTask, SnapshotTrailerValues};
-pub use totem::RingMetrics as RingFigures;
+pub use totem::RingMetrics;
 pub use transfer::{
     SnapshotError, SnapshotErrorKind, SnapshotProgress, SnapshotReceiver, SnapshotSender,
 };

@@ -44,7 +44,7 @@ fn add_ghost(data: &Path) -> Result<()> {
 /// The directory that holds the member's `version-2`.
 fn data_of(ensemble: &Ensemble, n: usize) -> Result<PathBuf> {
     let ServerKind::Ours(engine) = ensemble.kind(n) else { anyhow::bail!("it is ZooKeeper") };
-    Ok(ensemble.data_directory(n).join(engine.capabilities().folder))
+    Ok(ensemble.data_directory(n).join(engine.capabilities().directory))
 }
 
 async fn write_until(address: SocketAddr, is_done: impl Fn() -> bool) -> Result<()> {

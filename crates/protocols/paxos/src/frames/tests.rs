@@ -33,7 +33,7 @@ fn begin() -> SnapshotBase {
     let member = |id: u64| (NodeId(id), [format!("m{id}:1")].into());
     let configuration = Configuration::new([1, 2, 3].map(member), [member(4)]).expect("good");
     let position =
-        SlotPosition { slot: 8, place: DeliveryPosition { at: Zxid(6), origin: Some(BALLOT) } };
+        SlotPosition { slot: 8, delivery: DeliveryPosition { at: Zxid(6), origin: Some(BALLOT) } };
     SnapshotBase {
         history: 5,
         mark: position,
@@ -46,8 +46,8 @@ fn all() -> Vec<Message> {
     let receives_from = vec![NodeId(1), NodeId(2)];
     let report =
         ConnectivityReport { round: 9, chosen: 8, priority: 7, is_free: true, receives_from };
-    let message = Bytes::from_static(b"a letter");
-    let void = SlotPosition { slot: 8, place: DeliveryPosition { at: Zxid(6), origin: None } };
+    let message = Bytes::from_static(b"a message");
+    let void = SlotPosition { slot: 8, delivery: DeliveryPosition { at: Zxid(6), origin: None } };
     vec![
         Message::Greeting(
             HandshakeGreeting { version: 1, cluster: 7, history: 6, from: NodeId(1) },
@@ -82,9 +82,9 @@ fn all() -> Vec<Message> {
         Message::Read(ReadIndexMessage::Request { number: 3, level: ReadLevel::Linearizable }),
         Message::Read(ReadIndexMessage::Response { number: 3, at: Some(Zxid(5)) }),
         Message::Read(ReadIndexMessage::Response { number: 3, at: None }),
-        Message::Forward { ballot, letter: message.clone() },
-        Message::Answer { ballot, behind: 7, letter: message.clone() },
-        Message::Touch { ballot, letter: message },
+        Message::Forward { ballot, message: message.clone() },
+        Message::Answer { ballot, after: 7, message: message.clone() },
+        Message::Touch { ballot, message },
     ]
 }
 

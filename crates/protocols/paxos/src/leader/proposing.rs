@@ -128,7 +128,7 @@ impl Leader {
             run.add(&value);
             tags.push(Some(tag));
             self.waiting_bytes -= item.len();
-            if (state.config.names)(&item).is_some() {
+            if (state.config.configuration_parser)(&item).is_some() {
                 self.may_propose_items = false;
                 self.barrier = Some(self.proposed + run.len() as u64);
                 return;

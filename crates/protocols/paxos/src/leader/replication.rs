@@ -328,7 +328,7 @@ fn send_accept(
     progress.next = accept.last + 1;
     match progress.restores_from {
         None => progress.window.sent(accept.last, accept.size),
-        Some(_) => progress.window.sent_behind_snapshot(accept.last, accept.size),
+        Some(_) => progress.window.sent_after_snapshot(accept.last, accept.size),
     }
     progress.commit_sent = progress.commit_sent.max(chosen.min(accept.last));
     state.links.send_frame(link, accept.frame.clone(), Lsn::ZERO, out);
@@ -373,6 +373,6 @@ fn send_snapshot_to_member(
     progress.restores_from = Some(position.slot);
     progress.joins_at = None;
     progress.window.clear();
-    let (learner, method, upto) = (node, SyncMethod::Snap, position.place.at);
+    let (learner, method, upto) = (node, SyncMethod::Snap, position.delivery.at);
     emit(Event::LearnerSynced { learner, method, from: base::Zxid::ZERO, upto }, out);
 }

@@ -39,7 +39,7 @@ impl Log {
     /// any more.
     pub(crate) fn origin_ballot_at(&self, slot: u64) -> Option<Ballot> {
         if slot <= self.base.slot {
-            return self.base.place.origin.filter(|_| slot == self.base.slot);
+            return self.base.delivery.origin.filter(|_| slot == self.base.slot);
         }
         self.votes.from(slot).next().map(|vote| vote.value.origin)
     }

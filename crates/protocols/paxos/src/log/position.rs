@@ -54,19 +54,19 @@ pub struct SlotPosition {
     /// The log continues after this slot.
     pub slot: u64,
     /// The position in the order at this slot.
-    pub place: DeliveryPosition,
+    pub delivery: DeliveryPosition,
 }
 
 impl SlotPosition {
     /// Advances by one slot, which holds this value.
     pub(crate) fn advance<I>(&mut self, value: &SlotValue<I>) {
         self.slot += 1;
-        self.place.advance(value);
+        self.delivery.advance(value);
     }
 
     /// The round of the slot's value, as stored in journal records.
     pub(crate) fn ballot_round(&self) -> u64 {
-        self.place.origin.map_or(0, |origin| origin.round)
+        self.delivery.origin.map_or(0, |origin| origin.round)
     }
 
     /// Encodes the base for an on-disk log whose records start after record number `index`.
@@ -77,7 +77,7 @@ impl SlotPosition {
         LogBase {
             index,
             period: self.ballot_round(),
-            at: self.place.at,
+            at: self.delivery.at,
             configuration: state.into(),
         }
     }
@@ -94,8 +94,8 @@ impl SlotPosition {
 
     /// Appends the slot and the origin; the zxid is stored separately.
     pub(crate) fn put(&self, out: &mut Vec<u8>) {
-        let origin = self.place.origin.unwrap_or_default();
-        out.push(u8::from(self.place.origin.is_some()));
+        let origin = self.delivery.origin.unwrap_or_default();
+        out.push(u8::from(self.delivery.origin.is_some()));
         replication::frames::put_words(out, &[self.slot, origin.round, origin.node.0]);
     }
 
@@ -104,6 +104,6 @@ impl SlotPosition {
         let [slot] = read_bounded_numbers(bytes)?;
         let ballot = read_ballot(bytes)?;
         let origin = counts.then_some(ballot);
-        Ok(SlotPosition { slot, place: DeliveryPosition { at, origin } })
+        Ok(SlotPosition { slot, delivery: DeliveryPosition { at, origin } })
     }
 }

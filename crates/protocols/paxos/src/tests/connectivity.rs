@@ -104,13 +104,13 @@ fn scenario_53_a_leader_with_one_way_connectivity_is_replaced() {
 fn scenario_54_answers_arrive_after_the_items_that_the_primary_has_seen() {
     use broadcast::Input;
     let mut cluster = Cluster::led_by_1(3);
-    cluster.feed_input(2, Input::Forward { letter: super::text_item("a question") });
+    cluster.feed_input(2, Input::Forward { message: super::text_item("a question") });
     cluster.run_until_idle();
     assert!(cluster.members[&1].messages.contains(&super::text_item("a question")));
     let to = cluster.members[&1].forwarder.expect("it came on one");
     cluster.suspend_syncs(2);
     cluster.propose(1, &["a"]);
-    cluster.feed_input(1, Input::Answer { to, letter: super::text_item("an answer") });
+    cluster.feed_input(1, Input::Answer { to, message: super::text_item("an answer") });
     cluster.run_until_idle();
     let is_answered =
         |cluster: &Cluster| cluster.members[&2].messages.contains(&super::text_item("an answer"));

@@ -60,7 +60,7 @@ impl ClusterProtocol for Setup {
             config = config.with_accept_quorum(self.accept).expect("a good size");
         }
         config.listen = [address(node.0)].into();
-        config.names = item_configuration;
+        config.configuration_parser = item_configuration;
         config.priority = self.priorities.get(&node.0).copied().unwrap_or(0);
         (config.lease, config.limits) = (self.lease, self.limits);
         Paxos::recover(config, durable(disk), rng, now, out).unwrap_or_else(|e| {

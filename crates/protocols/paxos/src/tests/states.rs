@@ -102,7 +102,7 @@ fn a_checkpoint_after_a_snapshot_never_moves_the_base_before_that_snapshot() {
 fn state(ballot: crate::Ballot, slot: u64) -> Message {
     let (accept, configuration) = (0, members(&[1, 2, 3], &[]));
     let at = Zxid(slot.cast_signed() - 1);
-    let position = SlotPosition { slot, place: DeliveryPosition { at, origin: Some(ballot) } };
+    let position = SlotPosition { slot, delivery: DeliveryPosition { at, origin: Some(ballot) } };
     let base = SnapshotBase {
         history: 1,
         mark: position,

@@ -164,7 +164,7 @@ fn scenario_65_a_follower_that_connects_again_keeps_what_it_has_of_the_same_ball
 #[test]
 fn scenario_66_forwarded_requests_wait_until_there_is_a_primary() {
     let (mut cluster, own) = elected();
-    let message = |ballot, text| Message::Forward { ballot, letter: super::text_item(text) };
+    let message = |ballot, text| Message::Forward { ballot, message: super::text_item(text) };
     cluster.reply_as(2, 1, &message(own, "early"));
     assert!(cluster.members[&1].messages.is_empty(), "no service may propose yet");
     cluster.reply_as(2, 1, &Message::Follow { ballot: own, upto: 0, votes: true });

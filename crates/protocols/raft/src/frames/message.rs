@@ -117,20 +117,20 @@ pub(crate) enum Message {
     TimeoutNow { term: u64 },
     /// A follower asks its leader when a read may run, or the leader responds.
     Read(ReadIndexMessage),
-    /// From a replica's service to the primary's, for example a client's write. `letter` is opaque
+    /// From a replica's service to the primary's, for example a client's write. `message` is opaque
     /// to the engine. A leader holds the message until its service is primary. During a leadership
     /// transfer the leader drops it, and the sender detects the loss when the term changes or its
     /// connection closes.
-    Forward { term: u64, letter: Bytes },
+    Forward { term: u64, message: Bytes },
     /// From the primary's service to a replica's, usually in response to `Forward`.
     ///
-    /// The field `behind` is the primary's commit index at the time of sending. The follower passes
-    /// `letter` to its service only after it has delivered the log up to that index. The service
+    /// The field `after` is the primary's commit index at the time of sending. The follower passes
+    /// `message` to its service only after it has delivered the log up to that index. The service
     /// therefore never sees an answer before the changes that the answer depends on.
-    Answer { term: u64, behind: u64, letter: Bytes },
+    Answer { term: u64, after: u64, message: Bytes },
     /// From a replica's service to the primary's service, in response to a `Heartbeat` that has
     /// `beat` set. It reports recent activity, such as the sessions whose clients are alive.
-    Touch { term: u64, letter: Bytes },
+    Touch { term: u64, message: Bytes },
 }
 
 impl Message {

@@ -18,7 +18,7 @@ fn all() -> Vec<Message> {
         Entry::new(4, Zxid(5), EntryPayload::Configuration(Arc::new(of(&[1, 2, 3], &[4])))),
     ];
     let joint = of(&[1, 2, 3], &[]).enter_joint(&of(&[2, 4], &[3]));
-    let message = Bytes::from_static(b"a letter");
+    let message = Bytes::from_static(b"a message");
     vec![
         Message::Greeting(
             HandshakeGreeting { version: 1, cluster: 7, history: 6, from: NodeId(1) },
@@ -50,9 +50,9 @@ fn all() -> Vec<Message> {
         Message::Read(ReadIndexMessage::Request { number: 3, level: ReadLevel::Proposed }),
         Message::Read(ReadIndexMessage::Response { number: 3, at: Some(Zxid(5)) }),
         Message::Read(ReadIndexMessage::Response { number: 3, at: None }),
-        Message::Forward { term: 3, letter: message.clone() },
-        Message::Answer { term: 3, behind: 7, letter: message.clone() },
-        Message::Touch { term: 3, letter: message },
+        Message::Forward { term: 3, message: message.clone() },
+        Message::Answer { term: 3, after: 7, message: message.clone() },
+        Message::Touch { term: 3, message },
     ]
 }
 

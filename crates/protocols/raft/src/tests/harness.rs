@@ -58,7 +58,7 @@ impl ClusterProtocol for Setup {
             self.clone();
         let mut config = Config::new(node, CLUSTER_ID, initial);
         config.listen = [address(node.0)].into();
-        config.names = item_configuration;
+        config.configuration_parser = item_configuration;
         (config.pre_vote, config.check_quorum) = (pre_vote, check_quorum);
         (config.lease, config.limits) = (lease, limits);
         if stores_identity {

@@ -169,7 +169,7 @@ fn scenario_79_reads_sent_to_a_lost_leader_are_dropped() {
     cluster.send_as_fake_peer(
         2,
         link,
-        &Message::Answer { term: 2, behind: 1, letter: text_item("late") },
+        &Message::Answer { term: 2, after: 1, message: text_item("late") },
     );
     assert_eq!((cluster.read_position(1, third), cluster.members[&1].messages.len()), (None, 0));
     cluster.send_as_fake_peer(3, other, &answer(3));

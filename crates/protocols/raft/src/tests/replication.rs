@@ -32,12 +32,12 @@ fn scenario_39_a_forwarded_request_reaches_the_primary_and_is_answered() {
     let mut cluster = Cluster::with_voters(3);
     let leader = cluster.wait_for_agreed_primary();
     let replica = if leader == 1 { 2 } else { 1 };
-    cluster.feed_input(replica, Input::Forward { letter: text_item("do it") });
+    cluster.feed_input(replica, Input::Forward { message: text_item("do it") });
     cluster.run_until_idle();
     assert!(cluster.members[&leader].messages.contains(&text_item("do it")));
     let to = cluster.members[&leader].forwarder.expect("it was forwarded");
     cluster.submit_texts(leader, &["it"]);
-    cluster.feed_input(leader, Input::Answer { to, letter: text_item("done") });
+    cluster.feed_input(leader, Input::Answer { to, message: text_item("done") });
     cluster.advance_time(ms(300));
     assert!(cluster.members[&replica].messages.contains(&text_item("done")));
     let beats = cluster.members[&leader].messages.iter().filter(|message| ***message == *b"beat");

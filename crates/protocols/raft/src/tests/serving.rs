@@ -79,7 +79,7 @@ fn a_follower_serves_once_it_has_the_leaders_first_commit_index() {
 fn a_forwarded_message_is_handled_in_its_own_term_once_there_is_a_primary() {
     let mut cluster = elected_in(5);
     assert_eq!(cluster.status(1).role, Role::Leader);
-    let forward = |term, text| Message::Forward { term, letter: text_item(text) };
+    let forward = |term, text| Message::Forward { term, message: text_item(text) };
     cluster.reply_as(2, 1, &forward(5, "early"));
     assert!(cluster.members[&1].messages.is_empty(), "no service may propose yet");
     cluster.reply_as(2, 1, &Message::AppendResponse { term: 5, index: 1, hint: None });

@@ -137,7 +137,7 @@ fn a_backlog_that_is_no_longer_needed_is_dropped_in_steps() {
     let slots: Vec<(u64, u64)> = (1..=3003).map(|index| (index, 1)).collect();
     let mut log = log(&slots, 0);
     log.retention =
-        RetentionPolicy { needed_behind: Some(0), ..RetentionPolicy::new(4, usize::MAX) };
+        RetentionPolicy { needed_after: Some(0), ..RetentionPolicy::new(4, usize::MAX) };
     for (committed, base) in [(3000, 0), (3001, 1025), (3002, 2050), (3003, 2999)] {
         log.commit(committed);
         log.deliver(&JournalSequencer::default(), &mut Vec::new());

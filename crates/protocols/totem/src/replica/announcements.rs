@@ -141,7 +141,8 @@ impl Replica {
         message: LinkMessage,
         out: &mut Vec<Output>,
     ) {
-        let is_reversed = replication::EngineMessage::is_asked(&message) == link.is_accepted();
+        let is_reversed =
+            replication::EngineMessage::is_sent_by_dialler(&message) == link.is_accepted();
         let message = if is_reversed { LinkMessage::Reversed(Box::new(message)) } else { message };
         self.links.send(link, &message, Lsn::ZERO, out);
     }

@@ -135,8 +135,8 @@ impl Replica {
                 self.handle_missing_entries(now, epoch, first, entries, out);
             }
             Ok(OrderedMessage::Ready { epoch }) => self.handle_epoch_ready(now, sender, epoch, out),
-            Ok(OrderedMessage::Touch { letter: peer_message }) => {
-                self.handle_session_report(sender, peer_message, out)
+            Ok(OrderedMessage::Touch { message }) => {
+                self.handle_session_report(sender, message, out)
             }
             Ok(OrderedMessage::ReportAgain) => {
                 self.end_epoch(now, "a member has caught up", out);
@@ -196,7 +196,7 @@ impl Replica {
         }
         // A member that is catching up takes its last entries from another member's memory.
         if !self.feeds.outgoing.is_empty() || self.has_member_outside_epoch() {
-            self.log.retention.needed_behind = Some(0);
+            self.log.retention.needed_after = Some(0);
         }
         self.log.deliver(&self.journal, out);
         let (index, configuration) = self.log.configuration();

@@ -58,11 +58,11 @@ impl Replica {
         self.feeds.subscription.is_some() || matches!(self.phase, EpochPhase::Behind(_))
     }
 
-    /// Leaves the ring, and asks for everything after `behind`.
+    /// Leaves the ring, and asks for everything after `log_end`.
     pub(super) fn subscribe(
         &mut self,
         link: LinkId,
-        behind: Option<(u64, u64)>,
+        log_end: Option<(u64, u64)>,
         now: Time,
         out: &mut Vec<Output>,
     ) {
@@ -79,7 +79,7 @@ impl Replica {
         });
         self.phase = EpochPhase::NoQuorum;
         self.update_allowed_nodes(now, out);
-        self.send_on_link(link, LinkMessage::Subscribe { behind }, out);
+        self.send_on_link(link, LinkMessage::Subscribe { log_end }, out);
         self.probe_backlog(now, out);
     }
 
@@ -91,7 +91,7 @@ impl Replica {
         if !self.links.is_ready(link) {
             return self.end_subscription(link, now, out);
         }
-        if self.incoming_snapshot.is_none() && now.since(last_contact) >= limits.snapshot_patience {
+        if self.incoming_snapshot.is_none() && now.since(last_contact) >= limits.snapshot_timeout {
             return self.close_with_reason(link, "the catch-up has stalled".to_owned(), now, out);
         }
         self.send_on_link(link, LinkMessage::Probe { sent: now }, out);
@@ -177,10 +177,10 @@ impl Replica {
     pub(super) fn begin_feed(
         &mut self,
         link: LinkId,
-        behind: Option<(u64, u64)>,
+        log_end: Option<(u64, u64)>,
         out: &mut Vec<Output>,
     ) {
-        let shared = behind.filter(|(last, epoch)| self.log.term(*last) == Some(*epoch));
+        let shared = log_end.filter(|(last, epoch)| self.log.term(*last) == Some(*epoch));
         if let Some(last) = shared.map(|(last, _)| last).or_else(|| self.send_snapshot(link, out)) {
             self.feeds.outgoing.insert(link, last + 1);
             self.feed_subscribers(out);

@@ -40,7 +40,7 @@ impl OrderedMessage {
                 put_words(&mut out, &[*epoch]);
             }
             OrderedMessage::ReportAgain => out.put_u8(REPORT_AGAIN),
-            OrderedMessage::Touch { letter: message } => {
+            OrderedMessage::Touch { message } => {
                 out.put_u8(TOUCH);
                 out.put_slice(message);
             }
@@ -73,7 +73,7 @@ impl OrderedMessage {
                 OrderedMessage::Ready { epoch }
             }
             REPORT_AGAIN => OrderedMessage::ReportAgain,
-            TOUCH => OrderedMessage::Touch { letter: message.slice_ref(body) },
+            TOUCH => OrderedMessage::Touch { message: message.slice_ref(body) },
             MEMBERS => {
                 let [epoch] = read_words(&mut body)?;
                 OrderedMessage::Members { epoch, configuration: read_configuration(&mut body)? }
@@ -190,8 +190,8 @@ impl LinkMessage {
                 out.put_u8(if *is_back { DATAGRAM_BACK } else { DATAGRAM });
                 out.put_slice(datagram);
             }
-            LinkMessage::Fetch { behind } => put_log_end(out, FETCH, *behind),
-            LinkMessage::Subscribe { behind } => put_log_end(out, SUBSCRIBE, *behind),
+            LinkMessage::Fetch { log_end } => put_log_end(out, FETCH, *log_end),
+            LinkMessage::Subscribe { log_end } => put_log_end(out, SUBSCRIBE, *log_end),
             LinkMessage::Probe { sent } | LinkMessage::Echo { sent } => {
                 out.put_u8(if matches!(self, LinkMessage::Probe { .. }) { PROBE } else { ECHO });
                 put_words(out, &[sent.0]);
@@ -214,7 +214,7 @@ impl LinkMessage {
                 put_bytes(out, &bytes);
                 with_added.encode(out);
             }
-            LinkMessage::Touch { letter: message } => {
+            LinkMessage::Touch { message } => {
                 out.put_u8(TOUCH);
                 out.put_slice(message);
             }
@@ -246,8 +246,8 @@ impl LinkMessage {
                 let datagram = frame.slice_ref(std::mem::take(body));
                 LinkMessage::Datagram { datagram, is_back: kind == DATAGRAM_BACK }
             }
-            FETCH => LinkMessage::Fetch { behind: read_log_end(body)? },
-            SUBSCRIBE => LinkMessage::Subscribe { behind: read_log_end(body)? },
+            FETCH => LinkMessage::Fetch { log_end: read_log_end(body)? },
+            SUBSCRIBE => LinkMessage::Subscribe { log_end: read_log_end(body)? },
             PROBE => LinkMessage::Probe { sent: Time(read_words::<1>(body)?[0]) },
             ECHO => LinkMessage::Echo { sent: Time(read_words::<1>(body)?[0]) },
             ENTRIES => {
@@ -267,7 +267,7 @@ impl LinkMessage {
                     RingCandidates { index, decided, with_added: read_configuration(body)? };
                 LinkMessage::Members { members: candidates, is_back: kind == RING_CANDIDATES_BACK }
             }
-            TOUCH => LinkMessage::Touch { letter: frame.slice_ref(std::mem::take(body)) },
+            TOUCH => LinkMessage::Touch { message: frame.slice_ref(std::mem::take(body)) },
             REVERSED if body.first().is_some_and(|kind| REVERSIBLE.contains(kind)) => {
                 LinkMessage::Reversed(Box::new(LinkMessage::read_body(frame, body)?))
             }
@@ -289,7 +289,7 @@ impl replication::EngineMessage for LinkMessage {
         if body.is_empty() { Ok(message) } else { Err("trailing bytes after the last field") }
     }
 
-    fn is_asked(&self) -> bool {
+    fn is_sent_by_dialler(&self) -> bool {
         match self {
             LinkMessage::Hello(..)
             | LinkMessage::Fetch { .. }
@@ -303,7 +303,7 @@ impl replication::EngineMessage for LinkMessage {
             | LinkMessage::State(_)
             | LinkMessage::Entries { .. }
             | LinkMessage::Echo { .. } => false,
-            LinkMessage::Reversed(message) => !message.is_asked(),
+            LinkMessage::Reversed(message) => !message.is_sent_by_dialler(),
         }
     }
 

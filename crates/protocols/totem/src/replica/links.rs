@@ -75,8 +75,8 @@ impl Replica {
             LinkMessage::Members { members: candidates, .. } => {
                 self.handle_ring_candidates(from, candidates, now, out)
             }
-            LinkMessage::Fetch { behind } => self.serve_catch_up_request(link, behind, out),
-            LinkMessage::Subscribe { behind } => self.begin_feed(link, behind, out),
+            LinkMessage::Fetch { log_end } => self.serve_catch_up_request(link, log_end, out),
+            LinkMessage::Subscribe { log_end } => self.begin_feed(link, log_end, out),
             LinkMessage::Probe { sent } => self.send_on_link(link, LinkMessage::Echo { sent }, out),
             LinkMessage::Echo { sent } => self.handle_echo(sent, now, out),
             LinkMessage::Entries { first, entries, .. } if self.feeds.subscription.is_some() => {
@@ -86,8 +86,8 @@ impl Replica {
                 self.append_catch_up_entries((first, entries, is_all), now, out);
             }
             LinkMessage::State(base) => self.fetch_snapshot(link, base, now, out)?,
-            LinkMessage::Touch { letter: message } => {
-                out.push(Output::HeartbeatHeard { from: link, node: from, letter: message });
+            LinkMessage::Touch { message } => {
+                out.push(Output::HeartbeatReceived { from: link, node: from, message });
             }
             LinkMessage::Reversed(message) => {
                 self.handle_link_message(from, link, *message, now, out)?
@@ -204,7 +204,7 @@ impl Replica {
             // Prefer the voters when a ring is formed, because nothing is committed without a
             // quorum of them.
             let voters = own.members().filter(|node| own.is_voter(*node)).collect();
-            self.ring.handle(now, contract::Input::Vital(voters), &mut self.ring_outputs);
+            self.ring.handle(now, contract::Input::Preferred(voters), &mut self.ring_outputs);
             self.sent_configuration = Some(own);
             self.send_candidates_to_all(out);
         }

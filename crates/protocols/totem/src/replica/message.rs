@@ -26,7 +26,7 @@ pub(crate) enum OrderedMessage {
     /// target configuration.
     Members { epoch: u64, configuration: Configuration },
     /// Like [`LinkMessage::Touch`]. Legacy members cannot read it.
-    Touch { letter: Bytes },
+    Touch { message: Bytes },
 }
 
 /// A member's description of its log and state.
@@ -99,16 +99,16 @@ pub(crate) enum LinkMessage {
         is_back: bool,
     },
     /// A catch-up request from a member that is too far behind to take part in an epoch. If the
-    /// sender's whole log is committed, `behind` holds the index and the epoch of its last entry.
+    /// sender's whole log is committed, `log_end` holds the index and the epoch of its last entry.
     /// The receiver responds with the entries after that index if it has them, and with a snapshot
     /// otherwise.
     Fetch {
-        behind: Option<(u64, u64)>,
+        log_end: Option<(u64, u64)>,
     },
     /// Like `Fetch`, but the receiver also sends all entries that it commits later. Only for
     /// members that have announced that they understand it, as are `Probe` and `Echo`.
     Subscribe {
-        behind: Option<(u64, u64)>,
+        log_end: Option<(u64, u64)>,
     },
     /// A subscriber measures its backlog. `sent` is the time on its own clock.
     Probe {
@@ -136,7 +136,7 @@ pub(crate) enum LinkMessage {
     },
     /// The sessions that the sender's clients have kept alive. Sent to the first voter.
     Touch {
-        letter: Bytes,
+        message: Bytes,
     },
     /// A message in the opposite of its usual direction: a request or `Touch` from the member that
     /// accepted the connection, or a response from the member that dialled it. Legacy members

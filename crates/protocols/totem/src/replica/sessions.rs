@@ -30,10 +30,10 @@ impl Replica {
         out: &mut Vec<Output>,
     ) {
         if self.sends_reports_via_ring() && !message.is_empty() {
-            self.submit_to_ring(now, &OrderedMessage::Touch { letter: message.clone() });
+            self.submit_to_ring(now, &OrderedMessage::Touch { message: message.clone() });
         }
         if link != LinkId::NONE {
-            self.send_on_link(link, LinkMessage::Touch { letter: message }, out);
+            self.send_on_link(link, LinkMessage::Touch { message }, out);
         }
     }
 
@@ -46,7 +46,7 @@ impl Replica {
     ) {
         if self.timed_request_proposer() == Some(self.config.me) {
             let from = self.links.any_link_to(node).unwrap_or(LinkId::NONE);
-            out.push(Output::HeartbeatHeard { from, node, letter: message });
+            out.push(Output::HeartbeatReceived { from, node, message });
         }
     }
 

@@ -49,7 +49,7 @@ impl Replica {
         if let Some(IncomingSnapshot { link, progressed_at, is_complete, .. }) =
             self.incoming_snapshot
         {
-            if !is_complete && now.since(progressed_at) >= limits.snapshot_patience {
+            if !is_complete && now.since(progressed_at) >= limits.snapshot_timeout {
                 return self.close_with_reason(
                     link,
                     "the state transfer has stalled".to_owned(),
@@ -60,11 +60,11 @@ impl Replica {
         } else if let EpochPhase::Behind(owner) = self.phase {
             if let Some(link) = self.link_for_requests(owner) {
                 let last = self.log.last_index();
-                let behind = (last == self.log.committed()).then(|| (last, self.log.last_term()));
+                let log_end = (last == self.log.committed()).then(|| (last, self.log.last_term()));
                 if !self.feeds.is_disabled && self.offers_feed(link) {
-                    return self.subscribe(link, behind, now, out);
+                    return self.subscribe(link, log_end, now, out);
                 }
-                self.send_on_link(link, LinkMessage::Fetch { behind }, out);
+                self.send_on_link(link, LinkMessage::Fetch { log_end }, out);
             }
         } else if self.feeds.subscription.is_none() {
             return;
@@ -77,10 +77,10 @@ impl Replica {
     pub(super) fn serve_catch_up_request(
         &mut self,
         link: LinkId,
-        behind: Option<(u64, u64)>,
+        log_end: Option<(u64, u64)>,
         out: &mut Vec<Output>,
     ) {
-        let Some((last, _)) = behind.filter(|(last, epoch)| self.log.term(*last) == Some(*epoch))
+        let Some((last, _)) = log_end.filter(|(last, epoch)| self.log.term(*last) == Some(*epoch))
         else {
             self.send_snapshot(link, out);
             return;

@@ -62,7 +62,7 @@ impl LearnerState {
                 {
                     return Ok(());
                 }
-                out.push(Output::Answered { letter: frame.clone() });
+                out.push(Output::Answered { message: frame.clone() });
                 Ok(())
             }
             // A leader never sends these to an active learner.

@@ -332,7 +332,7 @@ impl Cluster {
             Output::HeartbeatDue { link } => {
                 let mut touches = Vec::new();
                 put_touch(&mut touches, id as i64, BEAT_MS);
-                self.events.push_back((id, Input::Heartbeat { link, letter: touches.into() }));
+                self.events.push_back((id, Input::Heartbeat { link, message: touches.into() }));
             }
             Output::ReadLog { link, .. } if member.host.log_by_hand => {
                 member.host.asked_for_log = Some(link);
@@ -345,7 +345,7 @@ impl Cluster {
                 member.host.fetching = Some(IncomingSnapshot { link, at, bytes: Vec::new() });
                 self.fetched(id, &rest);
             }
-            Output::Answered { letter: message } => member.messages.push(message),
+            Output::Answered { message } => member.messages.push(message),
             other => member.queue_output(other),
         }
     }

@@ -211,15 +211,15 @@ fn responses_are_relayed_to_the_requester() {
     // afterwards.
     cluster.send(4, link, &[request(7, OpCode::Sync), question(7)].concat());
     let own = [request(8, OpCode::Sync), question(8), request(8, OpCode::SetData)].concat();
-    cluster.input(1, Input::Forward { letter: own.into() });
+    cluster.input(1, Input::Forward { message: own.into() });
     cluster.send(4, link, &request(9, OpCode::Sync));
     let asked: usize = cluster.messages(3).len();
-    assert_eq!(asked, 6, "the leader's service has all letters");
+    assert_eq!(asked, 6, "the leader's service has all messages");
     let leader = cluster.forwarder(3);
     let sync = packet(PacketKind::Sync, 0, None);
     // Responses to renewals may arrive in any order. Responses to syncs keep the request order.
     for message in [reply(8), sync.clone(), reply(7), sync.clone(), sync.clone()] {
-        cluster.input(3, Input::Answer { to: leader, letter: message.into() });
+        cluster.input(3, Input::Answer { to: leader, message: message.into() });
     }
     assert_eq!(cluster.messages(1), [reply(8), sync]);
     let heard = cluster.received(4, link);

@@ -14,8 +14,8 @@ pub(crate) use erased::AnyEngineAdapter;
 
 use crate::engines::disk::RecoveredState;
 use crate::engines::membership_change::Members;
-use base::{NodeId, Rng, Time, Zxid};
-use broadcast::{Engine, ItemBytes, OrderingMode, Output, PortId};
+use base::{Machine, NodeId, Rng, Time, Zxid};
+use broadcast::{Input, ItemBytes, OrderingMode, Output, PortId};
 use bytes::Bytes;
 use sim_kit::Fault;
 use std::collections::BTreeMap;
@@ -206,7 +206,7 @@ impl Default for EngineProperties {
 /// therefore require `Self: Sized`; an implementation need not repeat that bound.
 pub trait EngineAdapter: Send + Sync + 'static {
     /// The engine itself.
-    type Engine: Engine + RunningEngine
+    type Engine: Machine<Input = Input, Output = Output> + RunningEngine
     where
         Self: Sized;
 

@@ -332,7 +332,7 @@ impl EngineHost {
             | Output::ReadReady { .. }
             | Output::Forwarded { .. }
             | Output::Answered { .. }
-            | Output::HeartbeatHeard { .. }
+            | Output::HeartbeatReceived { .. }
             | Output::ResetTo { .. } => self.service.queue_output(
                 output,
                 self.disk.writes.last_appended(),

@@ -162,7 +162,7 @@ impl TestService {
         let mut body = id.to_be_bytes().to_vec();
         body.push(u8::from(level == ReadLevel::Linearizable));
         Input::Forward {
-            letter: subject.wrap_service_payload(ServiceMessageKind::Request, body.into()),
+            message: subject.wrap_service_payload(ServiceMessageKind::Request, body.into()),
         }
     }
 
@@ -222,12 +222,12 @@ impl EngineHost {
             Output::ReadReady { context: tag, at_least } => {
                 self.handle_read_ready(tag, at_least, scene)
             }
-            Output::Forwarded { from, letter: message, .. } => {
+            Output::Forwarded { from, message, .. } => {
                 self.handle_forwarded_request(from, &message, scene);
                 Ok(())
             }
-            Output::Answered { letter: message } => self.handle_response(&message, scene),
-            Output::HeartbeatHeard { letter: message, .. } => {
+            Output::Answered { message } => self.handle_response(&message, scene),
+            Output::HeartbeatReceived { message, .. } => {
                 messages::check_heartbeat(scene.adapter, &message)
             }
             Output::ResetTo { at } => {
@@ -428,7 +428,7 @@ impl EngineHost {
             let body = [at_least.0.to_be_bytes(), tag.0.to_be_bytes()].concat();
             let message =
                 scene.adapter.wrap_service_payload(ServiceMessageKind::Answer, body.into());
-            self.inputs.push_back(Input::Answer { to, letter: message });
+            self.inputs.push_back(Input::Answer { to, message });
             return Ok(());
         }
         let Some(read) = self.service.reads.get_mut(&tag.0).filter(|r| r.ready.is_none()) else {

@@ -117,7 +117,7 @@ impl EngineSimulation {
                     self.step_host(index, |host, now, scene| {
                         let message =
                             scene.adapter.wrap_service_payload(ServiceMessageKind::Request, body);
-                        host.handle(now, Input::Forward { letter: message }, scene)
+                        host.handle(now, Input::Forward { message }, scene)
                     })?;
                 }
                 Ok(())

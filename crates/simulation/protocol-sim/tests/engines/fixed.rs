@@ -6,7 +6,7 @@
 
 use base::{Lsn, Machine, NodeId, Rng, Time, Zxid};
 use broadcast::{
-    Engine, Input, ItemBytes, LinkId, Output, PortId, ReadLevel, Record, RequestTag, ServingRole,
+    Input, ItemBytes, LinkId, Output, PortId, ReadLevel, Record, RequestTag, ServingRole,
 };
 use bytes::Bytes;
 use protocol_sim::engines::{
@@ -351,14 +351,14 @@ impl FixedEngine {
             MESSAGE => {
                 let Some(Peer { node, .. }) = self.peers.get(&link) else { return };
                 let (from, node, message) = (link, *node, Bytes::copy_from_slice(body));
-                out.push(Output::Forwarded { from, node, letter: message });
+                out.push(Output::Forwarded { from, node, message });
             }
-            ANSWER => out.push(Output::Answered { letter: Bytes::copy_from_slice(body) }),
+            ANSWER => out.push(Output::Answered { message: Bytes::copy_from_slice(body) }),
             PING => out.push(Output::HeartbeatDue { link }),
             BEAT => {
                 let Some(Peer { node, .. }) = self.peers.get(&link) else { return };
                 let (from, node, message) = (link, *node, Bytes::copy_from_slice(body));
-                out.push(Output::HeartbeatHeard { from, node, letter: message });
+                out.push(Output::HeartbeatReceived { from, node, message });
             }
             READ => {
                 self.reads.push_back((Some(link), RequestTag(word(0) as u64)));
@@ -481,17 +481,13 @@ impl Machine for FixedEngine {
             Input::ReadRequested { context: tag, level: ReadLevel::Proposed } => {
                 out.push(Output::ReadReady { context: tag, at_least: self.last });
             }
-            Input::Forward { letter: message } => {
+            Input::Forward { message } => {
                 if let Some(link) = self.uplink {
                     send(link, MESSAGE, &[], &message, Lsn::ZERO, out);
                 }
             }
-            Input::Answer { to, letter: message } => {
-                send(to, ANSWER, &[], &message, Lsn::ZERO, out)
-            }
-            Input::Heartbeat { link, letter: message } => {
-                send(link, BEAT, &[], &message, Lsn::ZERO, out)
-            }
+            Input::Answer { to, message } => send(to, ANSWER, &[], &message, Lsn::ZERO, out),
+            Input::Heartbeat { link, message } => send(link, BEAT, &[], &message, Lsn::ZERO, out),
             Input::LinkUp { link, .. } if link.0 >> 63 == 0 => {
                 self.uplink = Some(link);
                 let votes = i64::from(!self.observes);
@@ -539,8 +535,6 @@ impl Machine for FixedEngine {
         [self.redial, self.ping].into_iter().flatten().min().filter(|_| !self.failed)
     }
 }
-
-impl Engine for FixedEngine {}
 
 impl RunningEngine for FixedEngine {}
 

@@ -60,7 +60,7 @@ impl<P: ClusterProtocol> Cluster<P> {
             Output::HeartbeatDue { link } => {
                 self.feed_input(
                     id,
-                    Input::Heartbeat { link, letter: ItemBytes::from_static(b"beat") },
+                    Input::Heartbeat { link, message: ItemBytes::from_static(b"beat") },
                 );
             }
             Output::Listen { .. } | Output::Unlisten { .. } => {}
@@ -185,7 +185,7 @@ impl<P: ClusterProtocol> Cluster<P> {
             }
             Output::Deliver { at, context: tag, item, .. } => self.deliver_item(id, at, tag, item),
             Output::View(role) => self.set_view(id, role),
-            Output::Answered { letter: message } => self.node_mut(id).messages.push(message),
+            Output::Answered { message } => self.node_mut(id).messages.push(message),
             other => unreachable!("{other:?} has no gate"),
         }
     }

@@ -91,11 +91,11 @@ impl<E, H: Default> RunningMember<E, H> {
                 assert!(at_least >= *bound, "a read at {at_least}, decided was {bound}");
                 assert!(self.ready.insert(tag, at_least).is_none(), "a read is ready once");
             }
-            Output::Forwarded { from, letter: message, .. } => {
+            Output::Forwarded { from, message, .. } => {
                 self.forwarder = Some(from);
                 self.messages.push(message);
             }
-            Output::HeartbeatHeard { letter: message, .. } => self.messages.push(message),
+            Output::HeartbeatReceived { message, .. } => self.messages.push(message),
             Output::Fatal { reason } => self.fatal = Some(reason),
             Output::Trace(trace::Event::Ensemble(event)) => self.events.push(event),
             Output::Trace(_) => {}

@@ -313,7 +313,7 @@ impl Ring {
             PING => out.push(Output::HeartbeatDue { link }),
             BEAT => {
                 let Some(Peer { node, .. }) = self.peers.get(&link) else { return };
-                out.push(Output::HeartbeatHeard { from: link, node: *node, letter: rest(0) });
+                out.push(Output::HeartbeatReceived { from: link, node: *node, message: rest(0) });
             }
             other => panic!("no such frame: {other}"),
         }
@@ -412,9 +412,7 @@ impl Machine for Ring {
                     send(link, READ, &[tag.0 as i64], &[], Lsn::ZERO, out);
                 }
             }
-            Input::Heartbeat { link, letter: message } => {
-                send(link, BEAT, &[], &message, Lsn::ZERO, out)
-            }
+            Input::Heartbeat { link, message } => send(link, BEAT, &[], &message, Lsn::ZERO, out),
             Input::LinkUp { link, .. } if !link.is_accepted() => {
                 self.uplink = Some(link);
                 let votes = i64::from(self.members.is_voter(self.me.0.cast_signed()));

@@ -304,7 +304,7 @@ fn data_root(dir: &Path) -> Result<PathBuf> {
     if root.ends_with(VERSION_DIR) && !root.join(VERSION_DIR).is_dir() {
         root.pop();
     }
-    let directories = EngineKind::ALL.map(|engine| engine.capabilities().folder);
+    let directories = EngineKind::ALL.map(|engine| engine.capabilities().directory);
     let has_data =
         directories.iter().any(|directory| root.join(directory).join(VERSION_DIR).is_dir());
     ensure!(has_data, "{}: not a data directory: it has no {VERSION_DIR}", dir.display());

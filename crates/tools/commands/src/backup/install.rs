@@ -26,7 +26,7 @@ pub(crate) fn install_snapshot(
     let _locks = DirLock::take_all(&mut dirs, true)?;
     let (snapshots, logs) = (dirs.snapshots(), dirs.logs());
     let of_engine = |engine: EngineKind| {
-        let dir = Path::new(engine.capabilities().folder).join(VERSION_DIR);
+        let dir = Path::new(engine.capabilities().directory).join(VERSION_DIR);
         [dirs.data.join(&dir), dirs.log.join(dir)]
     };
     for dir in EngineKind::ALL.into_iter().flat_map(of_engine) {

@@ -122,7 +122,7 @@ fn find_engine_dirs(data: &Path, log: Option<&Path>) -> Result<Option<(EngineKin
         return Ok(None);
     }
     let Some((engine, dirs)) = directory::active_engine_dirs(data, None)? else { return Ok(None) };
-    let log = log.join(engine.capabilities().folder);
+    let log = log.join(engine.capabilities().directory);
     Ok(Some((engine, DataDirs { log, ..dirs })))
 }
 

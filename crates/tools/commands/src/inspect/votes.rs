@@ -220,7 +220,7 @@ fn describe_votes(run: &VoteRun, detail: DetailLevel) -> String {
 
 /// Describes where the log begins, if this is a Paxos base.
 pub(crate) fn describe_base(base: &LogBase) -> Option<String> {
-    let (SlotPosition { slot, place: delivery }, members) = SlotPosition::decode(base).ok()?;
+    let (SlotPosition { slot, delivery }, members) = SlotPosition::decode(base).ok()?;
     let ids = |ids: &mut dyn Iterator<Item = NodeId>| -> String {
         let ids: Vec<String> = ids.map(|id| id.0.to_string()).collect();
         ids.join(",")

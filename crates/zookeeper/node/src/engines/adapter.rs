@@ -3,9 +3,10 @@
 //! them.
 
 /// Defines the type `$config`, from which the engine `$engine` starts. `Config` must name the
-/// engine's own configuration. `names` is for engines that recognize reconfigurations in their log.
+/// engine's own configuration. `configuration_parser` is for engines that recognize
+/// reconfigurations in their log.
 macro_rules! engine_config {
-    ($config:ident, $engine:ty, $title:literal $(, names = $names:expr)?) => {
+    ($config:ident, $engine:ty, $title:literal $(, configuration_parser = $parser:expr)?) => {
         #[doc = concat!("The configuration of a ", $title, " member.")]
         #[derive(Clone, Debug)]
         pub struct $config {
@@ -32,7 +33,7 @@ macro_rules! engine_config {
                 let me = NodeId(own.id().cast_unsigned());
                 let mut engine = Config::new(me, cluster, to_engine_configuration(&membership)?);
                 engine.listen = super::journal_adapter::peer_addresses(own);
-                $(engine.names = $names;)?
+                $(engine.configuration_parser = $parser;)?
                 Ok(Self { engine, membership })
             }
         }

@@ -12,7 +12,7 @@ use paxos::{Config, Paxos, Role, SlotPosition, VoteRun};
 use trace::view::{LogEntryDescription, SummarizeItem};
 use wire::quorum::Membership;
 
-engine_config!(PaxosConfig, Paxos, "Paxos", names = reconfiguration_in);
+engine_config!(PaxosConfig, Paxos, "Paxos", configuration_parser = reconfiguration_in);
 
 impl JournalEngine for Paxos {
     const STORES_COMMIT_POSITION: bool = true;
@@ -61,8 +61,10 @@ impl OfflineEngineLog for OfflinePaxosLog {
     /// A leader proposes values of its own only after those of earlier ballots, and a member votes
     /// without gaps. A log with such a value therefore has all that was chosen before.
     fn newest_ballot(&self, journal: &RecoveredJournal) -> Option<(u64, u64)> {
-        let base =
-            journal.base.as_ref().and_then(|base| SlotPosition::decode(base).ok()?.0.place.origin);
+        let base = journal
+            .base
+            .as_ref()
+            .and_then(|base| SlotPosition::decode(base).ok()?.0.delivery.origin);
         let runs = journal.slots.iter().filter_map(|slot| VoteRun::read(&slot.body).ok());
         let origins = runs.filter_map(|run| run.values().map(|(_, value)| value.origin).max());
         let newest = origins.chain(base).max().unwrap_or_default();
@@ -103,6 +105,6 @@ fn recover(
     out: &mut Vec<Output>,
 ) -> Result<Paxos, RecoverError> {
     let mut config = Config::new(me, 0, to_engine_configuration(initial)?);
-    config.names = reconfiguration_in;
+    config.configuration_parser = reconfiguration_in;
     Ok(Paxos::recover(config, journal.clone().into(), Rng::new(0), Time::ZERO, out)?)
 }

@@ -11,7 +11,7 @@ use raft::{Config, Raft, Role};
 use trace::view::{LogEntryDescription, SummarizeItem};
 use wire::quorum::Membership;
 
-engine_config!(RaftConfig, Raft, "Raft", names = reconfiguration_in);
+engine_config!(RaftConfig, Raft, "Raft", configuration_parser = reconfiguration_in);
 
 impl JournalEngine for Raft {
     delegate!(leader);
@@ -50,7 +50,7 @@ impl OfflineEngineLog for OfflineRaftLog {
         journal: &RecoveredJournal,
     ) -> Result<(u64, u64), RecoverError> {
         let mut config = Config::new(me, 0, to_engine_configuration(initial)?);
-        config.names = reconfiguration_in;
+        config.configuration_parser = reconfiguration_in;
         let (rng, now) = (Rng::new(0), Time::ZERO);
         Raft::recover(config, journal.clone().into(), rng, now, &mut Vec::new())?;
         Ok(last_entry_position(journal))

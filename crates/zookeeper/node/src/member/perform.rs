@@ -26,16 +26,16 @@ impl<S: SharedTreeAccess> Member<S> {
         }
         if !touches.is_empty() {
             let peer_message = Bytes::from(std::mem::take(touches));
-            feed(broadcast::Input::Heartbeat { link: LinkId::NONE, letter: peer_message });
+            feed(broadcast::Input::Heartbeat { link: LinkId::NONE, message: peer_message });
         }
         for (context, level) in reads.drain(..) {
             feed(broadcast::Input::ReadRequested { context, level });
         }
         if !messages.is_empty() {
-            feed(broadcast::Input::Forward { letter: Bytes::from(std::mem::take(messages)) });
+            feed(broadcast::Input::Forward { message: Bytes::from(std::mem::take(messages)) });
         }
         for (to, message) in answers.drain(..) {
-            feed(broadcast::Input::Answer { to, letter: message });
+            feed(broadcast::Input::Answer { to, message });
         }
         for keeper::LinkToClose { link, reason } in refused.drain(..) {
             out.push(Output::Close { link });
@@ -92,15 +92,15 @@ impl<S: SharedTreeAccess> Member<S> {
             broadcast::Output::ReadReady { context, at_least } => {
                 self.gated.push_back(QueuedEngineOutput::Read { context, at_least });
             }
-            broadcast::Output::Forwarded { from, node, letter: bytes } => {
+            broadcast::Output::Forwarded { from, node, message: bytes } => {
                 let message = |bytes| ReplicaMessage { from, node, bytes };
                 self.messages.extend(split_into_packets(bytes).map(message));
             }
-            broadcast::Output::Answered { letter: message } => {
+            broadcast::Output::Answered { message } => {
                 self.gated.extend(split_into_packets(message).map(QueuedEngineOutput::Message));
             }
             broadcast::Output::HeartbeatDue { link } => self.send_session_heartbeat(now, link),
-            broadcast::Output::HeartbeatHeard { from, letter: message, .. } => {
+            broadcast::Output::HeartbeatReceived { from, message, .. } => {
                 self.last_heartbeat = now;
                 self.keeper.record_session_activity(from, &message, now, &mut self.outgoing);
             }
@@ -213,7 +213,7 @@ impl<S: SharedTreeAccess> Member<S> {
             keeper.note_time(tree, now);
             keeper.take_session_activity(clients, now)
         });
-        let input = broadcast::Input::Heartbeat { link, letter: message };
+        let input = broadcast::Input::Heartbeat { link, message };
         self.engine.handle(now, input, &mut self.engine_out);
     }
 

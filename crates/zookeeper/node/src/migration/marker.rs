@@ -31,7 +31,7 @@ impl EngineDirs {
     /// The directories of one engine.
     #[must_use]
     pub fn of(&self, engine: EngineKind) -> DataDirs {
-        let place = |dir: &Path| match engine.capabilities().folder {
+        let place = |dir: &Path| match engine.capabilities().directory {
             "" => dir.to_owned(),
             directory => dir.join(directory),
         };

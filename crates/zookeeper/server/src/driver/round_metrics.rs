@@ -9,7 +9,7 @@ use broadcast::LinkId;
 use keeper::SubmissionQueue;
 use keyring::DropCounts;
 use metrics::{KeyedMetrics, Metrics, Summaries, TotemRingGauges};
-use node::{PeerState, RingFigures};
+use node::{PeerState, RingMetrics};
 use std::time::Duration;
 
 impl MemberDriver {
@@ -63,7 +63,7 @@ impl MemberDriver {
     }
 }
 
-fn ring_gauges(metrics: RingFigures, udp: datagrams::PortCounters) -> TotemRingGauges {
+fn ring_gauges(metrics: RingMetrics, udp: datagrams::PortCounters) -> TotemRingGauges {
     let number = |count| i64::try_from(count).unwrap_or(i64::MAX);
     // With multicast a member receives its own datagrams, which is not an error.
     let DropCounts { foreign, strangers, damaged, replayed, twins, own: _ } = udp.refused;

@@ -187,8 +187,9 @@ pub(super) fn started(cluster: &Cluster, checker: &mut Checker, id: u64) {
         checker.members = Some(MembersAndQuorums { configuration, accept });
         if disk.register_value(HISTORY) != 0 {
             let position = mark(disk);
-            let order = OrderPosition { at: position.place.at, origin: position.place.origin };
-            let value = SlotValue::no_op(Ballot::ZERO, position.place.at);
+            let order =
+                OrderPosition { at: position.delivery.at, origin: position.delivery.origin };
+            let value = SlotValue::no_op(Ballot::ZERO, position.delivery.at);
             let ballot = Ballot::ZERO;
             checker.chosen.insert(position.slot, ChosenValue { ballot, value, order });
         }

@@ -47,15 +47,15 @@ fn bodies(rng: &mut Rng) -> Vec<Vec<u8>> {
         LinkMessage::Welcome(greeting(index)),
         LinkMessage::Announcement { settings: vec![format!("ä={index}")], is_back: flag },
         LinkMessage::Datagram { datagram: item.clone(), is_back: flag },
-        LinkMessage::Fetch { behind: flag.then_some((index, epoch)) },
-        LinkMessage::Subscribe { behind: flag.then_some((index, epoch)) },
+        LinkMessage::Fetch { log_end: flag.then_some((index, epoch)) },
+        LinkMessage::Subscribe { log_end: flag.then_some((index, epoch)) },
         LinkMessage::Probe { sent: base::Time(epoch) },
         LinkMessage::Reversed(Box::new(LinkMessage::Echo { sent: base::Time(epoch) })),
         LinkMessage::State(SnapshotBase { history, index, epoch, at, configuration: members() }),
         LinkMessage::Entries { first: index, entries, is_all: flag },
         LinkMessage::Members { members: told, is_back: flag },
-        LinkMessage::Reversed(Box::new(LinkMessage::Touch { letter: item.clone() })),
-        LinkMessage::Touch { letter: item },
+        LinkMessage::Reversed(Box::new(LinkMessage::Touch { message: item.clone() })),
+        LinkMessage::Touch { message: item },
     ];
     let said = said.map(|said| {
         assert_eq!(OrderedMessage::decode(&said.encode()).as_ref(), Ok(&said));

@@ -127,7 +127,7 @@ fn default_limits() -> ReplicationLimits {
         heartbeat: tick / 20,
         connect_retry: Duration::from_millis(100),
         opening: Duration::from_secs(5),
-        snapshot_patience: tick * 10,
+        snapshot_timeout: tick * 10,
         ..ReplicationLimits::default()
     }
 }
@@ -140,7 +140,7 @@ pub(super) fn draw_limits(rng: &mut Rng) -> (ReplicationLimits, Option<LeaseConf
         heartbeat: election_timeout / *rng.pick(&[4, 10]),
         connect_retry: election_timeout / 10,
         opening: election_timeout * 4,
-        snapshot_patience: election_timeout * 10,
+        snapshot_timeout: election_timeout * 10,
         append_size_max: *rng.pick(&[1, 300, 1 << 20]),
         inflight_max: *rng.pick(&[1, 3, 256]),
         inflight_bytes_max: *rng.pick(&[100, 64 << 20]),

@@ -75,7 +75,7 @@ impl EngineAdapter for PaxosAdapter {
             config.initial = self.settings.config_file_members(state);
         }
         (config.limits, config.lease) = (self.settings.limits, self.settings.lease);
-        (config.priority, config.names) = (self.priority(node), entry_configuration);
+        (config.priority, config.configuration_parser) = (self.priority(node), entry_configuration);
         config.listen = [InitialMembership::address(node, PEERS)].into();
         let log = state.journal(self.last_replayed(state));
         let engine = if self.settings.stores_identity {

@@ -53,7 +53,7 @@ impl EngineAdapter for RaftAdapter {
     ) -> Raft {
         let mut config = Config::new(node, 1, self.settings.config_file_members(state));
         (config.limits, config.lease) = (self.settings.limits, self.settings.lease);
-        (config.pre_vote, config.names) = (self.pre_vote, entry_configuration);
+        (config.pre_vote, config.configuration_parser) = (self.pre_vote, entry_configuration);
         config.listen = [InitialMembership::address(node, PEERS)].into();
         let log = state.journal(self.last_replayed(state));
         let engine = if self.settings.stores_identity {

@@ -48,7 +48,7 @@ impl EngineAdapter for TotemAdapter {
             heartbeat: election_timeout / *rng.pick(&[4, 10]),
             connect_retry: election_timeout / 10,
             opening: election_timeout * 4,
-            snapshot_patience: election_timeout * 10,
+            snapshot_timeout: election_timeout * 10,
             append_size_max: *rng.pick(&[1, 300, 1 << 20]),
             recent_entries: *rng.pick(&[1, 3, 20, 500]),
             ..ReplicationLimits::default()

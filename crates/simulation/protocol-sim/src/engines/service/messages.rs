@@ -32,7 +32,7 @@ impl EngineHost {
         }
         let seen = Bytes::copy_from_slice(&self.state.last.0.to_be_bytes());
         let message = scene.adapter.wrap_service_payload(ServiceMessageKind::Answer, seen);
-        self.inputs.push_back(Input::Answer { to: from, letter: message });
+        self.inputs.push_back(Input::Answer { to: from, message });
     }
 
     /// Handles a response from the primary's service. Responses and deliveries must keep their
@@ -68,7 +68,7 @@ impl EngineHost {
             ServiceMessageKind::Heartbeat,
             Bytes::from_static(&HEARTBEAT_PAYLOAD[..]),
         );
-        self.inputs.push_back(Input::Heartbeat { link, letter: message });
+        self.inputs.push_back(Input::Heartbeat { link, message });
     }
 }
 

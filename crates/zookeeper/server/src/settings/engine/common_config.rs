@@ -73,7 +73,7 @@ pub(super) fn replication_limits(
         heartbeat: (tick / 20).max(HEARTBEAT_MIN),
         connect_retry: ensemble.times.learner_connect_retry,
         opening: ensemble.times.election_handshake,
-        snapshot_patience: tick * ensemble.times.init_ticks,
+        snapshot_timeout: tick * ensemble.times.init_ticks,
         frame_size_max: defaults.frame_size_max.max(item_size_max),
         recent_entries: usize::try_from(settings.config.storage.commit_log_txns)
             .unwrap_or(defaults.recent_entries),
