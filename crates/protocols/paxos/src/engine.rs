@@ -261,7 +261,6 @@ impl Paxos {
                 self.core.service.queue_answer(after, message);
                 self.core.service.release_answers(self.core.log.last_chosen_slot(), out);
             }
-            Message::Greeting(..) => unreachable!("`Links` handles greetings"),
         }
         Ok(())
     }

@@ -12,9 +12,10 @@ use bytes::{BufMut, Bytes};
 use replication::frames::{
     HEADER, decode, put_frame, put_words, read_flags, read_u8, read_words, take_rest,
 };
-use replication::{EngineMessage as _, HandshakeGreeting, ReadIndexMessage};
+use replication::{EngineMessage as _, ReadIndexMessage};
 
 impl replication::EngineMessage for Message {
+    const MAGIC: [u8; 4] = *b"QPAX";
     const VERSION: u16 = 1;
 
     fn put(&self, out: &mut Vec<u8>) {
@@ -27,8 +28,7 @@ impl replication::EngineMessage for Message {
 
     fn is_sent_by_dialler(&self) -> bool {
         match self {
-            Message::Greeting(_, Some(_))
-            | Message::Reach(_)
+            Message::Reach(_)
             | Message::Prepare { .. }
             | Message::Learn { .. }
             | Message::Lead { .. }
@@ -38,8 +38,7 @@ impl replication::EngineMessage for Message {
             | Message::HandOver { .. }
             | Message::Read(ReadIndexMessage::Response { .. })
             | Message::Answer { .. } => true,
-            Message::Greeting(_, None)
-            | Message::ReachBack(_)
+            Message::ReachBack(_)
             | Message::Report { .. }
             | Message::Promise { .. }
             | Message::Nack { .. }
@@ -53,24 +52,11 @@ impl replication::EngineMessage for Message {
             | Message::Touch { .. } => false,
         }
     }
-
-    fn hello(greeting: HandshakeGreeting, to: NodeId) -> Message {
-        Message::Greeting(greeting, Some(to))
-    }
-
-    fn welcome(greeting: HandshakeGreeting) -> Message {
-        Message::Greeting(greeting, None)
-    }
-
-    fn greeting(&self) -> Option<(HandshakeGreeting, Option<NodeId>)> {
-        if let Message::Greeting(greeting, to) = *self { Some((greeting, to)) } else { None }
-    }
 }
 
 impl Message {
     fn put_body(&self, out: &mut Vec<u8>) {
         match self {
-            Message::Greeting(greeting, to) => greeting.put(*to, MAGIC, out),
             Message::Reach(report) => put_connectivity(out, REACH, report),
             Message::ReachBack(report) => put_connectivity(out, REACH_BACK, report),
             Message::Prepare { ballot, founds, wanted } => {
@@ -225,12 +211,6 @@ fn read_ballot_and_numbers<const N: usize>(
 fn read_message(frame: &Bytes, body: &mut &[u8]) -> Result<Message, &'static str> {
     let kind = read_u8(body)?;
     Ok(match kind {
-        HandshakeGreeting::HELLO => {
-            *body = body.strip_prefix(&MAGIC).ok_or("the peer is not a Paxos member")?;
-            let (greeting, [to]) = (HandshakeGreeting::read(body)?, read_words(body)?);
-            Message::Greeting(greeting, Some(NodeId(to)))
-        }
-        HandshakeGreeting::WELCOME => Message::Greeting(HandshakeGreeting::read(body)?, None),
         REACH => Message::Reach(read_connectivity(body)?),
         REACH_BACK => Message::ReachBack(read_connectivity(body)?),
         PREPARE => {
@@ -325,9 +305,6 @@ fn read_snapshot_base(body: &mut &[u8]) -> Result<SnapshotBase, &'static str> {
 
 /// The size of an `Accept` frame in bytes, with its header but without its values.
 pub(crate) const ACCEPT_OVERHEAD: usize = HEADER + 1 + 8 + RUN_OVERHEAD;
-
-/// The first bytes of a `Hello`, which identify the engine.
-const MAGIC: [u8; 4] = *b"QPAX";
 
 const REACH: u8 = 3;
 const PREPARE: u8 = 4;

@@ -22,17 +22,12 @@ use crate::election::ConnectivityReport;
 use crate::log::SlotPosition;
 use crate::members::MembersAndQuorums;
 use crate::run::VoteRun;
-use base::NodeId;
 use bytes::Bytes;
-use replication::{HandshakeGreeting, ReadIndexMessage};
+use replication::ReadIndexMessage;
 
 /// One message of the protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Message {
-    /// The first message on a connection. The dialler sends `Hello`, which names the member that
-    /// the dialler expects to reach. That member responds with `Welcome`. After that, both sides
-    /// may send other messages.
-    Greeting(HandshakeGreeting, Option<NodeId>),
     /// A voter's connectivity report: the voters from which it receives messages, and whether it
     /// would follow a new leader. The voter sends it to all other voters every
     /// [`replication::ReplicationLimits::heartbeat`], and whenever it finds or loses a leader.
@@ -119,8 +114,7 @@ impl Message {
             | Message::HandOver { ballot }
             | Message::Answer { ballot, .. } => Some(*ballot),
             Message::Accept { run, .. } => Some(run.ballot),
-            Message::Greeting(..)
-            | Message::Reach(_)
+            Message::Reach(_)
             | Message::ReachBack(_)
             | Message::Prepare { .. }
             | Message::Report { .. }
@@ -146,8 +140,7 @@ impl Message {
             | Message::Accepted { ballot, .. }
             | Message::Forward { ballot, .. }
             | Message::Touch { ballot, .. } => Some(*ballot),
-            Message::Greeting(..)
-            | Message::Reach(_)
+            Message::Reach(_)
             | Message::ReachBack(_)
             | Message::Prepare { .. }
             | Message::Report { .. }

@@ -36,7 +36,6 @@ fn message_view(message: &Message) -> MessageDescription {
         last => format!("{} to {last}", run.first),
     };
     match message {
-        Message::Greeting(..) => view::greeting_view(),
         Message::Reach(report) | Message::ReachBack(report) => {
             new("Reach", "Lists whom the sender can reach, so that a well-connected member leads.")
                 .routine()

@@ -335,7 +335,6 @@ impl Raft {
                 self.core.service.queue_answer(after, message);
                 self.core.service.release_answers(self.core.log.committed(), out);
             }
-            Message::Greeting(..) => unreachable!("`Links` handles greetings"),
         }
         Ok(())
     }

@@ -7,15 +7,16 @@ mod message;
 pub(crate) use message::Message;
 
 use crate::log::{ENTRY_OVERHEAD, Entry, EntryPayload};
-use base::{Lsn, NodeId, Zxid};
+use base::{Lsn, Zxid};
 use bytes::{BufMut, Bytes};
 pub(crate) use replication::frames::HEADER;
 use replication::frames::{
     decode, put_bytes, put_frame, put_words, read_bytes, read_flags, read_u8, read_words, take_rest,
 };
-use replication::{Configuration, EngineMessage as _, HandshakeGreeting, ReadIndexMessage};
+use replication::{Configuration, EngineMessage as _, ReadIndexMessage};
 
 impl replication::EngineMessage for Message {
+    const MAGIC: [u8; 4] = *b"QRAF";
     const VERSION: u16 = 1;
 
     fn put(&self, out: &mut Vec<u8>) {
@@ -28,8 +29,7 @@ impl replication::EngineMessage for Message {
 
     fn is_sent_by_dialler(&self) -> bool {
         match self {
-            Message::Greeting(_, Some(_))
-            | Message::Vote { .. }
+            Message::Vote { .. }
             | Message::Append { .. }
             | Message::Heartbeat { .. }
             | Message::Commit { .. }
@@ -37,8 +37,7 @@ impl replication::EngineMessage for Message {
             | Message::TimeoutNow { .. }
             | Message::Read(ReadIndexMessage::Response { .. })
             | Message::Answer { .. } => true,
-            Message::Greeting(_, None)
-            | Message::VoteResponse { .. }
+            Message::VoteResponse { .. }
             | Message::AppendResponse { .. }
             | Message::HeartbeatResponse { .. }
             | Message::Read(ReadIndexMessage::Request { .. })
@@ -46,24 +45,11 @@ impl replication::EngineMessage for Message {
             | Message::Touch { .. } => false,
         }
     }
-
-    fn hello(greeting: HandshakeGreeting, to: NodeId) -> Message {
-        Message::Greeting(greeting, Some(to))
-    }
-
-    fn welcome(greeting: HandshakeGreeting) -> Message {
-        Message::Greeting(greeting, None)
-    }
-
-    fn greeting(&self) -> Option<(HandshakeGreeting, Option<NodeId>)> {
-        if let Message::Greeting(greeting, to) = *self { Some((greeting, to)) } else { None }
-    }
 }
 
 impl Message {
     fn put_body(&self, out: &mut Vec<u8>) {
         match self {
-            Message::Greeting(greeting, to) => greeting.put(*to, MAGIC, out),
             Message::Vote { term, last_index, last_term, pre, transfer } => {
                 out.put_slice(&[VOTE, u8::from(*pre) | u8::from(*transfer) << 1]);
                 put_words(out, &[*term, *last_index, *last_term]);
@@ -172,12 +158,6 @@ fn put_service_message(out: &mut Vec<u8>, kind: u8, term: u64, message: &[u8]) {
 fn read_message(frame: &Bytes, body: &mut &[u8]) -> Result<Message, &'static str> {
     let kind = read_u8(body)?;
     Ok(match kind {
-        HandshakeGreeting::HELLO => {
-            *body = body.strip_prefix(&MAGIC).ok_or("the peer is not a Raft member")?;
-            let (greeting, [to]) = (HandshakeGreeting::read(body)?, read_words(body)?);
-            Message::Greeting(greeting, Some(NodeId(to)))
-        }
-        HandshakeGreeting::WELCOME => Message::Greeting(HandshakeGreeting::read(body)?, None),
         VOTE => {
             let flags = read_flags(body, 2)?;
             let [term, last_index, last_term] = read_words(body)?;
@@ -274,9 +254,6 @@ fn read_configuration(bytes: &[u8]) -> Result<Configuration, &'static str> {
 pub(crate) const APPEND_OVERHEAD: usize = 1 + 4 * 8 + 2 * 8 + 1 + 4;
 /// The maximum number of entries for which the decoder preallocates.
 const ENTRIES_AT_ONCE: usize = 1024;
-
-/// The first bytes of a `Hello`, which identify the engine.
-const MAGIC: [u8; 4] = *b"QRAF";
 
 const VOTE: u8 = 3;
 const VOTE_RESPONSE: u8 = 4;

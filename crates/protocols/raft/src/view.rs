@@ -27,7 +27,6 @@ pub fn show(bytes: &Bytes) -> String {
 fn message_view(message: &Message) -> MessageDescription {
     let new = MessageDescription::new;
     match message {
-        Message::Greeting(..) => view::greeting_view(),
         Message::Vote { term, last_index, last_term, pre, .. } => if *pre {
             new("PreVote", "Asks whether a vote would be granted, without changing any term.")
         } else {

@@ -9,6 +9,7 @@ use crate::frames::{
     self, HEADER, put_bytes, put_frame, put_words, read_bytes, read_flags, read_u16, read_words,
 };
 use crate::identity::{EnsembleIdentity, IdentityStage};
+use crate::links::HandshakeGreeting;
 use base::NodeId;
 use bytes::{BufMut, Bytes};
 use std::collections::BTreeSet;
@@ -265,15 +266,21 @@ fn read_truncated_text(body: &mut &[u8]) -> Result<String, &'static str> {
     Ok(text.chars().take(TEXT_CHARS_MAX).collect())
 }
 
-/// For fuzzers: decodes `body` as a control frame, and checks that encoding and decoding the result
-/// gives the same value again.
+/// For fuzzers: decodes `body` as a greeting or a control frame, and checks that encoding and
+/// decoding the result gives the same value again.
 ///
 /// # Panics
 /// If the check fails.
 pub fn fuzz_control_frame(body: &[u8]) {
     let (mut first, mut second) = (Vec::new(), Vec::new());
     put_frame(&mut first, |out| out.put_slice(body));
-    if let Ok(control) = ControlFrame::decode(&first.into()) {
+    let first = Bytes::from(first);
+    if HandshakeGreeting::is_greeting(&first) {
+        if let Ok(greeting) = HandshakeGreeting::decode(&first, *b"QRAF") {
+            greeting.put(*b"QRAF", &mut second);
+            assert_eq!(second, first);
+        }
+    } else if let Ok(control) = ControlFrame::decode(&first) {
         control.put(&mut second);
         assert_eq!(ControlFrame::decode(&second.into()), Ok(control));
     }

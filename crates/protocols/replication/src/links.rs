@@ -32,8 +32,12 @@ pub const PEERS: PortId = PortId(0);
 /// How long a member waits before it retries a port that it could not bind.
 pub const LISTEN_RETRY: Duration = Duration::from_secs(1);
 
-/// The messages of an engine, including the two greetings.
+/// The messages of an engine. The first byte of each body is its kind, from 3 to `0xef`: the other
+/// kinds are those of greetings and control frames.
 pub trait EngineMessage: Sized {
+    /// The bytes by which a greeting identifies the engine.
+    const MAGIC: [u8; 4];
+
     /// The protocol version. Members with different versions refuse each other.
     const VERSION: u16;
 
@@ -49,15 +53,6 @@ pub trait EngineMessage: Sized {
     /// Whether only the dialling side may send this message. If the accepting side sends it, the
     /// connection is closed for a protocol violation.
     fn is_sent_by_dialler(&self) -> bool;
-
-    /// The dialler's first message, addressed to the member that it expects.
-    fn hello(greeting: HandshakeGreeting, to: NodeId) -> Self;
-
-    /// The response to [`EngineMessage::hello`].
-    fn welcome(greeting: HandshakeGreeting) -> Self;
-
-    /// The content of a greeting, with the addressee of a `Hello`; `None` for all other messages.
-    fn greeting(&self) -> Option<(HandshakeGreeting, Option<NodeId>)>;
 
     /// Encodes the message as a frame of its own.
     fn to_frame(&self) -> Bytes {
@@ -138,6 +133,16 @@ pub enum LinkReadOutcome<M> {
     Nothing,
     /// The connection must be closed, for this reason.
     Bad(String),
+}
+
+impl<M> LinkReadOutcome<M> {
+    fn unreadable(error: &str) -> Self {
+        LinkReadOutcome::Bad(format!("a frame cannot be read: {error}"))
+    }
+
+    fn missing_greeting() -> Self {
+        LinkReadOutcome::Bad("the peer did not send a greeting".to_owned())
+    }
 }
 
 /// All connections of a member.
@@ -369,9 +374,7 @@ impl PeerLinks {
             let frame = match link.inbound.next(|bytes| frame_len(bytes, max(bytes))) {
                 Ok(Some(frame)) => frame,
                 Ok(None) => return LinkReadOutcome::Nothing,
-                Err(error) => {
-                    return LinkReadOutcome::Bad(format!("a frame cannot be read: {error}"));
-                }
+                Err(error) => return LinkReadOutcome::unreadable(error),
             };
             if !ControlFrame::is_control_frame(&frame) {
                 break (frame, node);
@@ -382,20 +385,18 @@ impl PeerLinks {
                 return outcome;
             }
         };
+        if HandshakeGreeting::is_greeting(&frame) {
+            return self.handle_greeting(id, &frame, now, &mut AdmissionOutputs { journal, out });
+        }
         let message = match M::decode(&frame) {
             Ok(message) => message,
-            Err(error) => return LinkReadOutcome::Bad(format!("a frame cannot be read: {error}")),
+            Err(error) => return LinkReadOutcome::unreadable(error),
         };
-        let Some(node) = node else {
-            return self.handle_greeting(id, &message, now, &mut AdmissionOutputs { journal, out });
-        };
+        let Some(node) = node else { return LinkReadOutcome::missing_greeting() };
         if message.is_sent_by_dialler() != id.is_accepted() {
             return LinkReadOutcome::Bad(
                 "the peer sent a message in the wrong direction".to_owned(),
             );
-        }
-        if message.greeting().is_some() {
-            return LinkReadOutcome::Bad("the peer sent a second greeting".to_owned());
         }
         LinkReadOutcome::Message(node, message)
     }

@@ -1,25 +1,36 @@
 //! Decodes the messages that Raft, Paxos and Totem have in common, for traces and the laboratory.
 
-use crate::EngineMessage;
 use crate::frames::split_frames;
 use crate::introduction::{AdmissionMessage, ControlFrame};
 use crate::log::{Entry, EntryPayload};
 use crate::reads::ReadIndexMessage;
+use crate::{EngineMessage, HandshakeGreeting};
 use base::NodeId;
 use bytes::Bytes;
 use trace::view::{MessageDescription, comma_separated};
 
-/// Decodes the frames in `bytes`. This function decodes control frames itself, and passes the
-/// engine's messages to `view`.
+/// Decodes the frames in `bytes`. This function decodes greetings and control frames itself, and
+/// passes the engine's messages to `view`.
 pub fn decode<M: EngineMessage>(
     bytes: &Bytes,
     view: fn(&M) -> Option<MessageDescription>,
 ) -> Vec<MessageDescription> {
-    let decode = |frame: Bytes| match ControlFrame::is_control_frame(&frame) {
-        true => ControlFrame::decode(&frame).ok().map(|it| control_view(&it)),
-        false => view(&M::decode(&frame).ok()?),
-    };
-    split_frames(bytes).filter_map(decode).collect()
+    split_frames(bytes).filter_map(|frame| frame_view(&frame, view)).collect()
+}
+
+fn frame_view<M: EngineMessage>(
+    frame: &Bytes,
+    view: fn(&M) -> Option<MessageDescription>,
+) -> Option<MessageDescription> {
+    if ControlFrame::is_control_frame(frame) {
+        return Some(control_view(&ControlFrame::decode(frame).ok()?));
+    }
+    if HandshakeGreeting::is_greeting(frame) {
+        HandshakeGreeting::decode(frame, M::MAGIC).ok()?;
+        let about = "Opens a connection, and checks that both sides belong to the same ensemble.";
+        return Some(MessageDescription::new("Greeting", about).routine());
+    }
+    view(&M::decode(frame).ok()?)
 }
 
 fn control_view(control: &ControlFrame) -> MessageDescription {
@@ -45,13 +56,6 @@ fn control_view(control: &ControlFrame) -> MessageDescription {
                 .with(&[("index", index)])
         }
     }
-}
-
-/// A greeting in either direction.
-#[must_use]
-pub fn greeting_view() -> MessageDescription {
-    let about = "Opens a connection, and checks that both sides belong to the same ensemble.";
-    MessageDescription::new("Greeting", about).routine()
 }
 
 /// A request or response of a linearizable read.

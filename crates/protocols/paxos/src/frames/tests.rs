@@ -12,9 +12,7 @@ use base::{NodeId, Rng, Zxid};
 use broadcast::ReadLevel;
 use bytes::Bytes;
 use replication::frames::{HEADER, frame_len, put_frame};
-use replication::{
-    Configuration, EngineMessage as _, HandshakeGreeting, MEMBERS_MAX, ReadIndexMessage,
-};
+use replication::{Configuration, EngineMessage as _, MEMBERS_MAX, ReadIndexMessage};
 
 const BALLOT: Ballot = Ballot { round: 9, node: NodeId(3) };
 
@@ -49,14 +47,6 @@ fn all() -> Vec<Message> {
     let message = Bytes::from_static(b"a message");
     let void = SlotPosition { slot: 8, delivery: DeliveryPosition { at: Zxid(6), origin: None } };
     vec![
-        Message::Greeting(
-            HandshakeGreeting { version: 1, cluster: 7, history: 6, from: NodeId(1) },
-            Some(NodeId(2)),
-        ),
-        Message::Greeting(
-            HandshakeGreeting { version: 1, cluster: 7, history: 6, from: NodeId(2) },
-            None,
-        ),
         Message::Reach(report.clone()),
         Message::Reach(ConnectivityReport::default()),
         Message::ReachBack(report),
@@ -156,7 +146,6 @@ fn invalid_messages_are_refused() {
         Message::decode(&bytes.into()).expect_err("the message is invalid")
     };
     assert_eq!(refused(&|out| out.push(99)), "unknown message kind");
-    assert!(refused(&|out| out.extend([HandshakeGreeting::HELLO, b'Q', b'R'])).contains("Paxos"));
     let many = (0..=MEMBERS_MAX as u64).map(NodeId).collect();
     let reach =
         Message::Reach(ConnectivityReport { receives_from: many, ..ConnectivityReport::default() });

@@ -17,17 +17,13 @@
 //! so that a candidate cannot disrupt members that are in contact with their leader.
 
 use crate::log::Entry;
-use base::{NodeId, Zxid};
+use base::Zxid;
 use bytes::Bytes;
-use replication::{Configuration, HandshakeGreeting, ReadIndexMessage};
+use replication::{Configuration, ReadIndexMessage};
 
 /// One message of the protocol.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Message {
-    /// The first message on a connection. The dialler sends `Hello`, which names the member that
-    /// the dialler expects to reach. That member responds with `Welcome`. After that, both sides
-    /// may send other messages.
-    Greeting(HandshakeGreeting, Option<NodeId>),
     /// From a candidate to every voter, at the start of a campaign.
     ///
     /// `last_index` and `last_term` describe the end of the candidate's log. A voter refuses a
@@ -134,8 +130,7 @@ pub(crate) enum Message {
 }
 
 impl Message {
-    /// The sender's term; `None` for greetings and reads, which are valid on their connection in
-    /// any term.
+    /// The sender's term; `None` for reads, which are valid on their connection in any term.
     pub(crate) fn term(&self) -> Option<u64> {
         match self {
             Message::Vote { term, .. }
@@ -150,7 +145,7 @@ impl Message {
             | Message::Answer { term, .. }
             | Message::Touch { term, .. }
             | Message::TimeoutNow { term } => Some(*term),
-            Message::Greeting(..) | Message::Read(_) => None,
+            Message::Read(_) => None,
         }
     }
 

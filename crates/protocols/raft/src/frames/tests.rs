@@ -3,11 +3,11 @@
 use super::Message;
 use crate::log::{Entry, EntryPayload};
 use crate::tests::of;
-use base::{NodeId, Rng, Zxid};
+use base::{Rng, Zxid};
 use broadcast::ReadLevel;
 use bytes::Bytes;
 use replication::frames::frame_len;
-use replication::{EngineMessage as _, HandshakeGreeting, ReadIndexMessage};
+use replication::{EngineMessage as _, ReadIndexMessage};
 use std::sync::Arc;
 
 fn all() -> Vec<Message> {
@@ -20,14 +20,6 @@ fn all() -> Vec<Message> {
     let joint = of(&[1, 2, 3], &[]).enter_joint(&of(&[2, 4], &[3]));
     let message = Bytes::from_static(b"a message");
     vec![
-        Message::Greeting(
-            HandshakeGreeting { version: 1, cluster: 7, history: 6, from: NodeId(1) },
-            Some(NodeId(2)),
-        ),
-        Message::Greeting(
-            HandshakeGreeting { version: 1, cluster: 7, history: 6, from: NodeId(2) },
-            None,
-        ),
         Message::Vote { term: 9, last_index: 8, last_term: 7, pre: true, transfer: false },
         Message::Vote { term: 9, last_index: 8, last_term: 7, pre: false, transfer: true },
         Message::VoteResponse { term: 9, pre: false, granted: true },

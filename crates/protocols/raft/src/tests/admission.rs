@@ -3,12 +3,11 @@
 use super::harness::{Cluster, ClusterHarness, ms};
 use super::recover;
 use crate::candidate::VoteRequest;
-use crate::frames::Message;
 use crate::{PEERS, PersistedState};
 use base::{Machine, NodeId, Time};
 use broadcast::{BootstrapPolicy, Input, LinkId, Output, ReadLevel, ServingRole};
 use bytes::Bytes;
-use replication::{EngineMessage as _, HandshakeGreeting};
+use replication::HandshakeGreeting;
 use sim_kit::cluster::Disk;
 use trace::RefusalReason;
 
@@ -43,8 +42,7 @@ fn identity(cluster: &Cluster, id: u64) -> Option<u64> {
 }
 
 fn hello_from_2() -> Bytes {
-    let greeting = HandshakeGreeting { version: 1, cluster: 1, history: 0, from: NodeId(2) };
-    Message::hello(greeting, NodeId(1)).to_frame()
+    Cluster::handshake(HandshakeGreeting { cluster: 1, ..Cluster::greeting(2, Some(1)) })
 }
 
 /// Starts members 2 and 3, which lack `b`, and checks that they elect no leader without member 1.

@@ -1,9 +1,7 @@
 //! Logs that begin with an imported state: which are compatible, and which must be kept apart.
 
 use super::harness::{Cluster, Setup, members};
-use crate::frames::Message;
 use crate::{HISTORY, TERM};
-use base::NodeId;
 use replication::HandshakeGreeting;
 use sim_kit::cluster::scenarios::{IMPORTED_ZXID, ImportScenario};
 
@@ -33,8 +31,8 @@ fn members_that_began_with_other_states_do_not_count_each_other() {
 fn an_empty_start_is_incompatible_with_an_imported_history() {
     let mut cluster = import().start_cluster(Some((IMPORTED_ZXID, import().history)));
     let link = cluster.dial_without_greeting(9, 1);
-    let greeting = HandshakeGreeting { history: 1, ..Cluster::greeting(9) };
-    cluster.send_as_fake_peer(9, link, &Message::Greeting(greeting, Some(NodeId(1))));
+    let greeting = HandshakeGreeting { history: 1, ..Cluster::greeting(9, Some(1)) };
+    cluster.send_bytes(9, link, Cluster::handshake(greeting));
     assert_eq!(cluster.take_received(9, link), None, "the connection is closed");
 }
 

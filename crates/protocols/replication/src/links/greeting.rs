@@ -5,61 +5,19 @@
 //! This member then omits the introduction in its next attempt, provided that it still accepts
 //! older releases.
 
+mod frame;
+
+pub use frame::HandshakeGreeting;
+
 use super::{EngineMessage, LinkReadOutcome, LinkStage, PeerLink, PeerLinks};
 use crate::admission::{AdmissionOutputs, is_same_disk};
-use crate::frames::{HEADER, put_words, read_u16, read_words};
+use crate::frames::HEADER;
 use crate::identity;
 use crate::introduction::{CONTROL_SIZE_MAX, ControlFrame};
 use base::{Lsn, NodeId, Time};
 use broadcast::{LinkId, Output};
-use bytes::{BufMut, Bytes};
+use bytes::Bytes;
 use trace::{EnsembleEvent, KEEP_DATA, OperatorNotice, Refusal, RefusalReason};
-
-/// The first message of an engine on a connection, which the receiver checks for compatibility.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct HandshakeGreeting {
-    /// The version of the sender's messages.
-    pub version: u16,
-    /// The number derived from the ensemble's name.
-    pub cluster: u64,
-    /// Identifies the state from which the sender's log started. The value is 0 while the log is
-    /// still empty, and 1 if the log started from an empty state. Any other value is the number of
-    /// an imported state. The value 0 is compatible with every history.
-    pub history: u64,
-    /// The sender.
-    pub from: NodeId,
-}
-
-impl HandshakeGreeting {
-    /// The frame kind of the dialler's greeting.
-    pub const HELLO: u8 = 1;
-    /// The frame kind of the response.
-    pub const WELCOME: u8 = 2;
-
-    /// Appends a `Hello` with the engine's magic number if `to` names a member, and a `Welcome`
-    /// otherwise.
-    pub fn put(&self, to: Option<NodeId>, magic: [u8; 4], out: &mut Vec<u8>) {
-        out.put_u8(if to.is_some() {
-            HandshakeGreeting::HELLO
-        } else {
-            HandshakeGreeting::WELCOME
-        });
-        out.extend(to.iter().flat_map(|_| magic));
-        out.put_u16_le(self.version);
-        put_words(out, &[self.cluster, self.history, self.from.0]);
-        put_words(out, to.map(|to| to.0).as_slice());
-    }
-
-    /// Reads the fields that `Hello` and `Welcome` share.
-    ///
-    /// # Errors
-    /// If the body is too short.
-    pub fn read(body: &mut &[u8]) -> Result<HandshakeGreeting, &'static str> {
-        let version = read_u16(body)?;
-        let [cluster, history, from] = read_words(body)?;
-        Ok(HandshakeGreeting { version, cluster, history, from: NodeId(from) })
-    }
-}
 
 impl PeerLinks {
     /// The host has connected, or has accepted a connection.
@@ -84,12 +42,20 @@ impl PeerLinks {
         if !(self.old_releases.remove(&to) && self.admission.accepts_old_releases()) {
             self.send_introduction(id, to, out);
         }
-        self.send(id, &M::hello(self.own_greeting::<M>(), to), Lsn::ZERO, out);
+        self.send_greeting::<M>(id, Some(to), out);
     }
 
-    fn own_greeting<M: EngineMessage>(&self) -> HandshakeGreeting {
+    fn send_greeting<M: EngineMessage>(
+        &mut self,
+        id: LinkId,
+        to: Option<NodeId>,
+        out: &mut Vec<Output>,
+    ) {
         let (cluster, history, from) = (self.cluster, self.history, self.me);
-        HandshakeGreeting { version: M::VERSION, cluster, history, from }
+        let greeting = HandshakeGreeting { version: M::VERSION, cluster, history, from, to };
+        if let Some(outgoing) = self.send_buffer(id, Lsn::ZERO, out) {
+            greeting.put(M::MAGIC, outgoing);
+        }
     }
 
     pub(super) fn send_introduction(&mut self, id: LinkId, to: NodeId, out: &mut Vec<Output>) {
@@ -124,9 +90,7 @@ impl PeerLinks {
     ) -> Option<LinkReadOutcome<M>> {
         let control = match ControlFrame::decode(frame) {
             Ok(control) => control,
-            Err(error) => {
-                return Some(LinkReadOutcome::Bad(format!("a frame cannot be read: {error}")));
-            }
+            Err(error) => return Some(LinkReadOutcome::unreadable(error)),
         };
         let link = self.links.get_mut(&id)?;
         link.is_answered = true;
@@ -156,26 +120,31 @@ impl PeerLinks {
                 Some(LinkReadOutcome::Note(note))
             }
             (ControlFrame::Introduction(_) | ControlFrame::Note(_), _) => {
-                Some(LinkReadOutcome::Bad("the peer did not send a greeting".to_owned()))
+                Some(LinkReadOutcome::missing_greeting())
             }
         }
     }
 
-    /// Handles the first message of the engine on a connection.
+    /// Handles a frame that has the kind of a greeting.
     pub(super) fn handle_greeting<M: EngineMessage>(
         &mut self,
         id: LinkId,
-        message: &M,
+        frame: &Bytes,
         now: Time,
         effects: &mut AdmissionOutputs<'_>,
     ) -> LinkReadOutcome<M> {
-        let Some((greeting, to)) =
-            message.greeting().filter(|(_, to)| to.is_some() == id.is_accepted())
-        else {
-            return LinkReadOutcome::Bad("the peer did not send a greeting".to_owned());
+        let greeting = match HandshakeGreeting::decode(frame, M::MAGIC) {
+            Ok(greeting) => greeting,
+            Err(error) => return LinkReadOutcome::unreadable(error),
         };
+        if self.is_ready(id) {
+            return LinkReadOutcome::Bad("the peer sent a second greeting".to_owned());
+        }
+        if greeting.to.is_some() != id.is_accepted() {
+            return LinkReadOutcome::missing_greeting();
+        }
         let from = greeting.from;
-        let checked = self.check_greeting::<M>(id, &greeting, to);
+        let checked = self.check_greeting::<M>(id, &greeting);
         let admitted = checked
             .and_then(|()| self.check_admission(id, from, greeting.history != 0, now, effects));
         self.resend_introduction(effects.out);
@@ -203,14 +172,13 @@ impl PeerLinks {
         LinkReadOutcome::Greeted
     }
 
-    /// Validates the engine's greeting.
+    /// Checks that the greeting is from a compatible member, and for this one.
     fn check_greeting<M: EngineMessage>(
         &self,
         id: LinkId,
         greeting: &HandshakeGreeting,
-        to: Option<NodeId>,
     ) -> Result<(), Refusal> {
-        let HandshakeGreeting { version, cluster: theirs, history, from } = *greeting;
+        let HandshakeGreeting { version, cluster: theirs, history, from, to } = *greeting;
         let (cluster, ours, own, me) = (self.cluster, self.history, M::VERSION, self.me);
         if version != own {
             return Err(RefusalReason::IncompatibleRelease.with_text(format!(
@@ -317,7 +285,7 @@ impl PeerLinks {
             other.is_accepted() && **other != id && link.node == Some(from)
         };
         let old: Vec<LinkId> = self.links.iter().filter(is_old).map(|(old, _)| *old).collect();
-        self.send(id, &M::welcome(self.own_greeting::<M>()), Lsn::ZERO, out);
+        self.send_greeting::<M>(id, None, out);
         old.into_iter().for_each(|old| self.close(old, out));
     }
 }

@@ -2,15 +2,15 @@
 //! connections.
 
 use super::message::{LinkMessage, LogSummary, OrderedMessage, RingCandidates, SnapshotBase};
-use base::{NodeId, Time, Zxid};
+use base::{Time, Zxid};
 use broadcast::{ItemBatch, LogSlot};
 use bytes::{BufMut, Bytes};
+use replication::Configuration;
 use replication::frames::{
     SHORT, body, put_bytes, put_frame, put_words, read_bytes, read_flags, read_u8, read_u16,
     read_words,
 };
 use replication::log::Entry;
-use replication::{Configuration, HandshakeGreeting};
 
 type DecodeResult<T> = Result<T, &'static str>;
 
@@ -160,28 +160,9 @@ fn read_log_end(body: &mut &[u8]) -> DecodeResult<Option<(u64, u64)>> {
     Ok(if body.is_empty() { None } else { Some(read_words::<2>(body)?.into()) })
 }
 
-fn put_greeting(out: &mut Vec<u8>, greeting: &HandshakeGreeting) {
-    out.put_u16_le(greeting.version);
-    put_words(out, &[greeting.cluster, greeting.history, greeting.from.0]);
-}
-
-fn read_greeting(body: &mut &[u8]) -> DecodeResult<HandshakeGreeting> {
-    let (version, [cluster, history, from]) = (read_u16(body)?, read_words(body)?);
-    Ok(HandshakeGreeting { version, cluster, history, from: NodeId(from) })
-}
-
 impl LinkMessage {
     fn put_body(&self, out: &mut Vec<u8>) {
         match self {
-            LinkMessage::Hello(greeting, to) => {
-                out.put_slice(&[HELLO, b'Q', b'T', b'O', b'T']);
-                put_greeting(out, greeting);
-                put_words(out, &[to.0]);
-            }
-            LinkMessage::Welcome(greeting) => {
-                out.put_u8(WELCOME);
-                put_greeting(out, greeting);
-            }
             LinkMessage::Announcement { settings, is_back } => {
                 out.put_u8(if *is_back { ANNOUNCEMENT_BACK } else { ANNOUNCEMENT });
                 settings.iter().for_each(|setting| put_bytes(out, setting.as_bytes()));
@@ -227,12 +208,6 @@ impl LinkMessage {
 
     fn read_body(frame: &Bytes, body: &mut &[u8]) -> DecodeResult<LinkMessage> {
         Ok(match read_u8(body)? {
-            HELLO => {
-                *body = body.strip_prefix(b"QTOT").ok_or("not a Totem handshake")?;
-                let (greeting, [to]) = (read_greeting(body)?, read_words(body)?);
-                LinkMessage::Hello(greeting, NodeId(to))
-            }
-            WELCOME => LinkMessage::Welcome(read_greeting(body)?),
             kind @ (ANNOUNCEMENT | ANNOUNCEMENT_BACK) => {
                 let mut settings = Vec::new();
                 while !body.is_empty() {
@@ -277,6 +252,7 @@ impl LinkMessage {
 }
 
 impl replication::EngineMessage for LinkMessage {
+    const MAGIC: [u8; 4] = *b"QTOT";
     const VERSION: u16 = 3;
 
     fn put(&self, out: &mut Vec<u8>) {
@@ -291,45 +267,15 @@ impl replication::EngineMessage for LinkMessage {
 
     fn is_sent_by_dialler(&self) -> bool {
         match self {
-            LinkMessage::Hello(..)
-            | LinkMessage::Fetch { .. }
+            LinkMessage::Fetch { .. }
             | LinkMessage::Subscribe { .. }
             | LinkMessage::Probe { .. }
             | LinkMessage::Touch { .. } => true,
             LinkMessage::Announcement { is_back, .. }
             | LinkMessage::Datagram { is_back, .. }
             | LinkMessage::Members { is_back, .. } => !is_back,
-            LinkMessage::Welcome(_)
-            | LinkMessage::State(_)
-            | LinkMessage::Entries { .. }
-            | LinkMessage::Echo { .. } => false,
+            LinkMessage::State(_) | LinkMessage::Entries { .. } | LinkMessage::Echo { .. } => false,
             LinkMessage::Reversed(message) => !message.is_sent_by_dialler(),
-        }
-    }
-
-    fn hello(greeting: HandshakeGreeting, to: NodeId) -> LinkMessage {
-        LinkMessage::Hello(greeting, to)
-    }
-
-    fn welcome(greeting: HandshakeGreeting) -> LinkMessage {
-        LinkMessage::Welcome(greeting)
-    }
-
-    fn greeting(&self) -> Option<(HandshakeGreeting, Option<NodeId>)> {
-        match *self {
-            LinkMessage::Hello(greeting, to) => Some((greeting, Some(to))),
-            LinkMessage::Welcome(greeting) => Some((greeting, None)),
-            LinkMessage::Announcement { .. }
-            | LinkMessage::Datagram { .. }
-            | LinkMessage::Fetch { .. }
-            | LinkMessage::Subscribe { .. }
-            | LinkMessage::Probe { .. }
-            | LinkMessage::Echo { .. }
-            | LinkMessage::Entries { .. }
-            | LinkMessage::State(_)
-            | LinkMessage::Members { .. }
-            | LinkMessage::Touch { .. }
-            | LinkMessage::Reversed(_) => None,
         }
     }
 }
@@ -347,8 +293,6 @@ const MEMBERS: u8 = 6;
 /// Used both in the ring and on connections.
 const TOUCH: u8 = 7;
 
-const HELLO: u8 = 1;
-const WELCOME: u8 = 2;
 const DATAGRAM: u8 = 3;
 const DATAGRAM_BACK: u8 = 4;
 const FETCH: u8 = 5;

@@ -92,9 +92,6 @@ impl Replica {
             LinkMessage::Reversed(message) => {
                 self.handle_link_message(from, link, *message, now, out)?
             }
-            LinkMessage::Hello(..) | LinkMessage::Welcome(_) => {
-                unreachable!("the connections greet by themselves")
-            }
         }
         Ok(())
     }

@@ -1,11 +1,11 @@
 //! The replicas' messages: ordered broadcasts in the ring, and point-to-point messages on
 //! connections.
 
-use base::{NodeId, Time, Zxid};
+use base::{Time, Zxid};
 use broadcast::ItemBatch;
 use bytes::Bytes;
+use replication::Configuration;
 use replication::log::Entry;
-use replication::{Configuration, HandshakeGreeting};
 
 /// A message that all members of a ring receive in the same order.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -84,60 +84,34 @@ impl LogSummary {
 /// A message from one member to another on a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum LinkMessage {
-    /// Greetings: see [`replication::EngineMessage`]. `Hello` also names its receiver.
-    Hello(HandshakeGreeting, NodeId),
-    Welcome(HandshakeGreeting),
     /// An announcement: the sender's settings, its offer to use UDP, and its health. Each side
     /// sends it before anything else.
-    Announcement {
-        settings: Vec<String>,
-        is_back: bool,
-    },
+    Announcement { settings: Vec<String>, is_back: bool },
     /// A datagram of the ring. `is_back` is set if the receiver dialled the connection.
-    Datagram {
-        datagram: Bytes,
-        is_back: bool,
-    },
+    Datagram { datagram: Bytes, is_back: bool },
     /// A catch-up request from a member that is too far behind to take part in an epoch. If the
     /// sender's whole log is committed, `log_end` holds the index and the epoch of its last entry.
     /// The receiver responds with the entries after that index if it has them, and with a snapshot
     /// otherwise.
-    Fetch {
-        log_end: Option<(u64, u64)>,
-    },
+    Fetch { log_end: Option<(u64, u64)> },
     /// Like `Fetch`, but the receiver also sends all entries that it commits later. Only for
     /// members that have announced that they understand it, as are `Probe` and `Echo`.
-    Subscribe {
-        log_end: Option<(u64, u64)>,
-    },
+    Subscribe { log_end: Option<(u64, u64)> },
     /// A subscriber measures its backlog. `sent` is the time on its own clock.
-    Probe {
-        sent: Time,
-    },
+    Probe { sent: Time },
     /// The response to `Probe`. It follows all entries that were committed before.
-    Echo {
-        sent: Time,
-    },
+    Echo { sent: Time },
     /// Committed entries. `is_all` is set if there are no further committed entries.
-    Entries {
-        first: u64,
-        entries: Vec<Entry>,
-        is_all: bool,
-    },
+    Entries { first: u64, entries: Vec<Entry>, is_all: bool },
     /// Announces a snapshot, whose bytes follow on the connection. The transfer involves no other
     /// messages.
     State(SnapshotBase),
     /// The nodes that may be in a ring. Each side sends it when the connection is ready and
     /// whenever the set changes. All members must allow the same nodes, or they never agree on a
     /// ring.
-    Members {
-        members: RingCandidates,
-        is_back: bool,
-    },
+    Members { members: RingCandidates, is_back: bool },
     /// The sessions that the sender's clients have kept alive. Sent to the first voter.
-    Touch {
-        message: Bytes,
-    },
+    Touch { message: Bytes },
     /// A message in the opposite of its usual direction: a request or `Touch` from the member that
     /// accepted the connection, or a response from the member that dialled it. Legacy members
     /// cannot read it.

@@ -37,9 +37,7 @@ pub(crate) fn format_record(record: &Record) -> String {
 /// Formats a message on a connection. `None` if transcripts omit it.
 pub(crate) fn format_link_message(message: &LinkMessage) -> Option<String> {
     match message {
-        LinkMessage::Hello(..)
-        | LinkMessage::Welcome(_)
-        | LinkMessage::Announcement { .. }
+        LinkMessage::Announcement { .. }
         | LinkMessage::Members { .. }
         | LinkMessage::Touch { .. } => None,
         LinkMessage::Reversed(message) => format_link_message(message),

@@ -18,7 +18,6 @@ pub fn decode(bytes: &Bytes) -> Vec<MessageDescription> {
 fn link_message_view(message: &LinkMessage) -> Option<MessageDescription> {
     let new = MessageDescription::new;
     Some(match message {
-        LinkMessage::Hello(..) | LinkMessage::Welcome(_) => view::greeting_view(),
         LinkMessage::Announcement { .. } | LinkMessage::Members { .. } => {
             new("Announcement", "Compares settings and membership with a peer.").routine()
         }

@@ -4,6 +4,7 @@ use super::net::Packet;
 use super::{CLUSTER_ID, Cluster, ClusterHarness, ClusterProtocol};
 use base::{NodeId, Zxid};
 use broadcast::{ItemBytes, LinkId};
+use bytes::Bytes;
 use replication::{EngineMessage, HandshakeGreeting};
 
 impl<P: ClusterProtocol> Cluster<P> {
@@ -18,27 +19,36 @@ impl<P: ClusterProtocol> Cluster<P> {
         self.fake_peers.contains(&id)
     }
 
-    /// The greeting of a compatible member.
+    /// The greeting of a compatible member: a `Hello` for the member `to`, or else a `Welcome`.
     #[must_use]
-    pub fn greeting(id: u64) -> HandshakeGreeting {
+    pub fn greeting(id: u64, to: Option<u64>) -> HandshakeGreeting {
         HandshakeGreeting {
             version: P::Message::VERSION,
             cluster: CLUSTER_ID,
             history: 0,
             from: NodeId(id),
+            to: to.map(NodeId),
         }
+    }
+
+    /// The bytes with which a fake peer opens a connection.
+    #[must_use]
+    pub fn handshake(greeting: HandshakeGreeting) -> Bytes {
+        let mut bytes = Vec::new();
+        greeting.put(P::Message::MAGIC, &mut bytes);
+        bytes.into()
     }
 
     /// Sends the greeting of a fake peer that was dialled.
     pub(super) fn send_greeting(&mut self, conn: u64, id: u64) {
-        let welcome = P::Message::welcome(Self::greeting(id));
-        self.net.send(conn, 1, Packet::Bytes(welcome.to_frame()));
+        let welcome = Self::handshake(Self::greeting(id, None));
+        self.net.send(conn, 1, Packet::Bytes(welcome));
     }
 
     /// Connects a fake peer to a real member, and exchanges greetings.
     pub fn dial_as(&mut self, id: u64, to: u64) -> LinkId {
         let link = self.dial_without_greeting(id, to);
-        self.send_as_fake_peer(id, link, &P::Message::hello(Self::greeting(id), NodeId(to)));
+        self.send_bytes(id, link, Self::handshake(Self::greeting(id, Some(to))));
         self.take_received(id, link);
         link
     }

@@ -82,18 +82,19 @@ pub fn refuses_incompatible_peers<P: ClusterProtocol>(
     request: P::Message,
     check: impl Fn(P::Status),
 ) {
-    let hello = |greeting, to| P::Message::hello(greeting, NodeId(to));
-    let good = Cluster::<P>::greeting(2);
-    for (message, reason) in [
-        (hello(HandshakeGreeting { cluster: 9, ..good }, 1), "cluster 0x9"),
-        (hello(HandshakeGreeting { version: good.version + 1, ..good }, 1), "version 2"),
-        (hello(good, 3), "looks for 3"),
-        (hello(Cluster::<P>::greeting(1), 1), "member 1 looks for 1"),
-        (request, "did not send a greeting"),
+    let hello = Cluster::<P>::handshake;
+    let good = Cluster::<P>::greeting(2, Some(1));
+    for (bytes, reason) in [
+        (hello(HandshakeGreeting { cluster: 9, ..good }), "cluster 0x9"),
+        (hello(HandshakeGreeting { version: good.version + 1, ..good }), "version 2"),
+        (hello(HandshakeGreeting { to: Some(NodeId(3)), ..good }), "looks for 3"),
+        (hello(HandshakeGreeting { from: NodeId(1), ..good }), "member 1 looks for 1"),
+        (hello(HandshakeGreeting { to: None, ..good }), "did not send a greeting"),
+        (request.to_frame(), "did not send a greeting"),
     ] {
         let mut cluster = cluster_with_fake_peers::<P>();
         let link = cluster.dial_without_greeting(2, 1);
-        cluster.send_as_fake_peer(2, link, &message);
+        cluster.send_bytes(2, link, bytes);
         assert_refused(&mut cluster, link, reason);
         check(cluster.status(1));
     }

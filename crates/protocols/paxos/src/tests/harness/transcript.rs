@@ -25,10 +25,7 @@ pub(super) fn recorded(record: &Record) -> String {
 /// The transcript line of a message; `None` if it is omitted.
 pub(super) fn describe_message(message: &Message) -> Option<String> {
     Some(match message {
-        Message::Greeting(..)
-        | Message::ReachBack(_)
-        | Message::Led { .. }
-        | Message::Touch { .. } => return None,
+        Message::ReachBack(_) | Message::Led { .. } | Message::Touch { .. } => return None,
         // The first `Lead` is shown; periodic heartbeats only repeat it.
         Message::Lead { beat: true, .. } => return None,
         Message::Reach(report) if !report.is_free => return None,

@@ -33,10 +33,9 @@ pub(super) fn recorded(record: &Record) -> String {
 /// The transcript line of a message; `None` if it is omitted.
 pub(super) fn describe_message(message: &Message) -> Option<String> {
     Some(match message {
-        Message::Greeting(..)
-        | Message::Heartbeat { .. }
-        | Message::HeartbeatResponse { .. }
-        | Message::Touch { .. } => return None,
+        Message::Heartbeat { .. } | Message::HeartbeatResponse { .. } | Message::Touch { .. } => {
+            return None;
+        }
         Message::Vote { term, last_index, last_term, pre, transfer } => {
             let kind = if *pre { "PreVote" } else { "Vote" };
             let why = if *transfer { ", the leader wants it" } else { "" };

@@ -7,7 +7,7 @@ use base::{NodeId, Rng, Zxid};
 use broadcast::ItemBatch;
 use bytes::Bytes;
 use replication::log::{Entry, EntryPayload};
-use replication::{Configuration, EngineMessage, HandshakeGreeting};
+use replication::{Configuration, EngineMessage};
 
 /// Encodes one message of each kind, with random fields, and asserts that each round-trips.
 fn bodies(rng: &mut Rng) -> Vec<Vec<u8>> {
@@ -40,11 +40,7 @@ fn bodies(rng: &mut Rng) -> Vec<Vec<u8>> {
         OrderedMessage::Members { epoch, configuration: members() },
     ];
     let told = RingCandidates { index, decided: members(), with_added: members() };
-    let greeting =
-        |from| HandshakeGreeting { version: 1, cluster: epoch, history, from: NodeId(from) };
     let messages = [
-        LinkMessage::Hello(greeting(1), NodeId(index)),
-        LinkMessage::Welcome(greeting(index)),
         LinkMessage::Announcement { settings: vec![format!("ä={index}")], is_back: flag },
         LinkMessage::Datagram { datagram: item.clone(), is_back: flag },
         LinkMessage::Fetch { log_end: flag.then_some((index, epoch)) },
