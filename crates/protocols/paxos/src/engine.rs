@@ -127,12 +127,6 @@ impl Paxos {
         paxos
     }
 
-    /// Uses the members' addresses from the log from now on. Call it when a log entry has set newer
-    /// addresses than those passed to [`Paxos::recover_at`].
-    pub fn follow_addresses_of_log(&mut self) {
-        self.core.links.addresses.clear();
-    }
-
     /// Replaces the source of randomness, for hosts that explore every schedule and must control
     /// each draw.
     pub fn reseed(&mut self, rng: Rng) {

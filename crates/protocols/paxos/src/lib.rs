@@ -92,7 +92,6 @@ pub use leader::ReplicationState;
 pub use log::{DeliveryPosition, SlotPosition, imported_state_base};
 pub use members::{MembersAndQuorums, QuorumSizeError};
 pub use replication::CorruptLogError;
-pub use replication::{ConfigFileSummary, MembershipStatus, SettingDifference};
 pub use replication::{
     Configuration, ConfigurationError, LeaseConfig, MEMBERS_MAX, PEERS, ReplicationLimits,
 };

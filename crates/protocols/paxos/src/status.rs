@@ -5,7 +5,7 @@ use crate::engine::{Paxos, Role as Activity};
 use crate::leader::ReplicationState;
 use base::{NodeId, Zxid};
 use broadcast::{LinkId, Output};
-use replication::{ConfigFileSummary, Configuration, MembershipStatus};
+use replication::{ConfigFileSummary, Configuration, MeshEngine, PeerLinks};
 use std::collections::BTreeMap;
 
 /// A member's role, in addition to being an acceptor and a learner.
@@ -112,41 +112,6 @@ impl Paxos {
         leader.peers.get(&node).is_some_and(|progress| progress.is_synced())
     }
 
-    /// The connected servers that wait to be added to the ensemble.
-    #[must_use]
-    pub fn joining_servers(&self) -> Vec<NodeId> {
-        self.core.links.joining_servers(self.members_in_force())
-    }
-
-    /// This member's admission state.
-    #[must_use]
-    pub fn membership_status(&self) -> MembershipStatus {
-        self.core.links.membership_status()
-    }
-
-    /// Tells the engine what this member's configuration file contains, so that the engine can
-    /// compare it with the peers' files.
-    pub fn set_config_summary(&mut self, summary: ConfigFileSummary, out: &mut Vec<Output>) {
-        self.core.links.set_config_summary(summary, &self.core.log.members().1.configuration, out);
-    }
-
-    /// Takes the addresses of a configuration file that this member has reread.
-    pub fn reload_addresses(&mut self, file: &Configuration) {
-        self.core.links.reload_addresses(file);
-    }
-
-    /// Sets when this member founds an ensemble if it has no data. Call it right after the start,
-    /// and whenever the value changes.
-    pub fn set_bootstrap(&mut self, bootstrap: broadcast::BootstrapPolicy, now: base::Time) {
-        self.core.links.admission.set_bootstrap(bootstrap, now);
-    }
-
-    /// The members as of the last chosen slot.
-    #[must_use]
-    pub fn members_in_force(&self) -> &Configuration {
-        &self.core.log.members().1.configuration
-    }
-
     /// Whether the engine would accept a reconfiguration now: this member is primary, and no other
     /// reconfiguration is in progress.
     #[must_use]
@@ -157,5 +122,24 @@ impl Paxos {
             }
             Activity::Following | Activity::Preparing(_) | Activity::Halted => false,
         }
+    }
+}
+
+impl MeshEngine for Paxos {
+    fn links(&self) -> &PeerLinks {
+        &self.core.links
+    }
+
+    fn links_mut(&mut self) -> &mut PeerLinks {
+        &mut self.core.links
+    }
+
+    /// The members as of the last chosen slot.
+    fn members_in_force(&self) -> &Configuration {
+        &self.core.log.members().1.configuration
+    }
+
+    fn set_config_summary(&mut self, summary: ConfigFileSummary, out: &mut Vec<Output>) {
+        self.core.links.set_config_summary(summary, &self.core.log.members().1.configuration, out);
     }
 }

@@ -128,12 +128,6 @@ impl Raft {
         raft
     }
 
-    /// Uses the addresses in the log from now on. Call it when an entry has set newer addresses
-    /// than those passed to [`Raft::recover_at`].
-    pub fn follow_addresses_of_log(&mut self) {
-        self.core.links.addresses.clear();
-    }
-
     /// Replaces the source of randomness, for test hosts that explore every schedule and must
     /// control each random number.
     pub fn reseed(&mut self, rng: Rng) {

@@ -76,7 +76,6 @@ pub use frames::{DurabilityClaim, durability_claims};
 pub use progress::ReplicationState;
 pub use replication::CorruptLogError;
 pub(crate) use replication::log;
-pub use replication::{ConfigFileSummary, MembershipStatus, SettingDifference};
 pub use replication::{
     Configuration, ConfigurationError, LeaseConfig, MEMBERS_MAX, PEERS, ReplicationLimits,
 };

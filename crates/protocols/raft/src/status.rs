@@ -4,7 +4,7 @@ use crate::engine::{Raft, Role as Activity};
 use crate::progress::ReplicationState;
 use base::{NodeId, Zxid};
 use broadcast::{LinkId, Output};
-use replication::{ConfigFileSummary, Configuration, MembershipStatus};
+use replication::{ConfigFileSummary, Configuration, MeshEngine, PeerLinks};
 use std::collections::BTreeMap;
 
 /// The roles of Raft, and one for a failed disk.
@@ -118,42 +118,7 @@ impl Raft {
         leader.peers.get(&node).is_some_and(|progress| progress.is_synced())
     }
 
-    /// The connected servers that wait to be added to the ensemble.
-    #[must_use]
-    pub fn joining_servers(&self) -> Vec<NodeId> {
-        self.core.links.joining_servers(self.members_in_force())
-    }
-
-    /// This member's admission state.
-    #[must_use]
-    pub fn membership_status(&self) -> MembershipStatus {
-        self.core.links.membership_status()
-    }
-
-    /// Tells the engine what this member's configuration file contains, so that the engine can
-    /// compare it with the peers' files.
-    pub fn set_config_summary(&mut self, summary: ConfigFileSummary, out: &mut Vec<Output>) {
-        self.core.links.set_config_summary(summary, self.core.log.configuration().1, out);
-    }
-
-    /// Takes the addresses of a configuration file that this member has reread.
-    pub fn reload_addresses(&mut self, file: &Configuration) {
-        self.core.links.reload_addresses(file);
-    }
-
-    /// Sets when this member founds an ensemble if it has no data. Call it right after the start,
-    /// and whenever the value changes.
-    pub fn set_bootstrap(&mut self, bootstrap: broadcast::BootstrapPolicy, now: base::Time) {
-        self.core.links.admission.set_bootstrap(bootstrap, now);
-    }
-
-    /// The last configuration in the log, which is in force whether or not it is committed.
-    #[must_use]
-    pub fn members_in_force(&self) -> &Configuration {
-        self.core.log.configuration().1
-    }
-
-    /// Whether [`Raft::members_in_force`] is committed.
+    /// Whether [`MeshEngine::members_in_force`] is committed.
     #[must_use]
     pub fn are_members_committed(&self) -> bool {
         self.core.log.configuration().0 <= self.core.log.committed()
@@ -167,5 +132,24 @@ impl Raft {
         self.core.service.is_primary()
             && !configuration.is_joint()
             && index <= self.core.log.committed()
+    }
+}
+
+impl MeshEngine for Raft {
+    fn links(&self) -> &PeerLinks {
+        &self.core.links
+    }
+
+    fn links_mut(&mut self) -> &mut PeerLinks {
+        &mut self.core.links
+    }
+
+    /// The last configuration in the log, which is in force whether or not it is committed.
+    fn members_in_force(&self) -> &Configuration {
+        self.core.log.configuration().1
+    }
+
+    fn set_config_summary(&mut self, summary: ConfigFileSummary, out: &mut Vec<Output>) {
+        self.core.links.set_config_summary(summary, self.core.log.configuration().1, out);
     }
 }

@@ -4,6 +4,7 @@
 //! - [`AdmissionState`]: the identity of the ensemble, and whether a member's vote counts.
 //! - [`ReplicationLimits`]: timeouts and size limits.
 //! - [`PeerLinks`]: the connections, from the greeting to the engine's messages ([`frames`]).
+//! - [`MeshEngine`]: the host's access to an engine's connections and admission.
 //! - [`ServiceRoleState`]: the service's view, request forwarding and the reads of a follower.
 //! - [`ReadQueue`]: read index and leases on the leader.
 //! - [`SnapshotFetcher`] and [`LeadershipTransfer`]: snapshot and leadership transfers in progress.
@@ -28,6 +29,7 @@ mod leadership_transfer;
 mod limits;
 mod links;
 pub mod log;
+mod mesh_engine;
 mod outputs;
 mod reads;
 mod retention;
@@ -53,6 +55,7 @@ pub use links::{
     ActiveMembership, EngineMessage, HandshakeGreeting, LISTEN_RETRY, LinkLimits, LinkReadOutcome,
     PEERS, PeerLinks,
 };
+pub use mesh_engine::MeshEngine;
 pub use outputs::{emit, handle_while_halted, reject};
 pub use reads::{LeaderReadState, ReadIndexMessage, ReadQueue, ReadRequester};
 pub use retention::RetentionPolicy;

@@ -153,7 +153,7 @@ pub struct PeerLinks {
     /// The history announced in greetings: see [`HandshakeGreeting::history`].
     pub history: u64,
     /// Addresses that override those in the configuration, for members that have moved.
-    pub addresses: BTreeMap<NodeId, Addresses>,
+    pub(crate) addresses: BTreeMap<NodeId, Addresses>,
     /// The members in this member's configuration file, until the first dial.
     listed: Option<BTreeSet<NodeId>>,
     /// The members that are not dialled until they have dialled this one; see

@@ -54,7 +54,6 @@ mod view;
 
 pub use config::{Config, EPOCH, HISTORY, PersistedState, RECEIVED_STATE, RING, Transport};
 pub use frames::fuzz_round_trip;
-pub use replication::{ConfigFileSummary, MembershipStatus, SettingDifference};
 pub use settings::SettingsSource;
 pub use status::{Role, Status};
 pub use transport::DATAGRAMS;
@@ -72,14 +71,14 @@ use packet_map::PacketDurabilityTracker;
 use reads::PendingReads;
 use replication::log::{Log, StoredLog};
 use replication::{
-    AdmissionState, CorruptLogError, JournalSequencer, LeaderSearchTimer, PeerLinks,
+    AdmissionState, CorruptLogError, ImportedStateId, JournalSequencer, LISTEN_RETRY,
+    LeaderSearchTimer, PeerLinks,
 };
 use settings::SettingsChecker;
 use slow_member::StallMonitor;
 use snapshot::IncomingSnapshot;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
-use std::time::Duration;
 use trace::EnsembleEvent;
 use transport::UdpLinks;
 
@@ -100,7 +99,7 @@ pub struct Replica {
     timers: Timers<TimerKind>,
     /// The last epoch whose history this member has on disk.
     epoch: u64,
-    history: u64,
+    history: ImportedStateId,
     /// Whether this member is excluded from quorums. See [`replication::AdmissionState`].
     is_lost: bool,
     /// The ongoing search for a quorum. A search that takes a long time is reported in the trace.
@@ -259,7 +258,7 @@ impl Replica {
             rng,
             timers: Timers::default(),
             epoch,
-            history,
+            history: ImportedStateId(history),
             is_lost,
             leader_search: None,
             phase: EpochPhase::NoQuorum,
@@ -291,11 +290,6 @@ impl Replica {
         replica.handle_admission_change(now, out);
         replica.drain_ring_outputs(now, out);
         Ok(replica)
-    }
-
-    /// From now on, dials all members at the addresses in the log.
-    pub fn follow_addresses_of_log(&mut self) {
-        self.links.addresses.clear();
     }
 
     fn set_view(&mut self, role: ServingRole, out: &mut Vec<Output>) {
@@ -486,6 +480,3 @@ fn trace_ring_event(event: &DiagnosticEvent, out: &mut Vec<Output>) {
         emit_event(EnsembleEvent::LinkRefused { link, peer, reason }, out);
     }
 }
-
-/// The delay before retrying a port that could not be opened.
-const LISTEN_RETRY: Duration = Duration::from_secs(1);

@@ -7,7 +7,7 @@ use crate::{PEERS, PersistedState};
 use base::{Machine, NodeId, Time};
 use broadcast::{BootstrapPolicy, Input, LinkId, Output, ReadLevel, ServingRole};
 use bytes::Bytes;
-use replication::HandshakeGreeting;
+use replication::{HandshakeGreeting, MeshEngine as _};
 use sim_kit::cluster::Disk;
 use trace::RefusalReason;
 

@@ -3,8 +3,8 @@
 use super::admission::founded;
 use super::harness::{Cluster, ClusterHarness, members, ms};
 use super::voters;
-use crate::ConfigFileSummary;
 use broadcast::Input;
+use replication::{ConfigFileSummary, MeshEngine as _};
 
 /// Restarts a member with a file that lists these voters.
 fn restart_with(cluster: &mut Cluster, id: u64, voters: &[u64], setting: &str) {

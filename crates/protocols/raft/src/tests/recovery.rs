@@ -5,6 +5,7 @@ use super::{recover, successor_of_1};
 use crate::{Config, PersistedState, Raft};
 use base::{Lsn, Machine, NodeId, Rng, Time, Zxid};
 use broadcast::{Input, LinkId, Output, SlotKind};
+use replication::MeshEngine as _;
 
 #[test]
 fn a_whole_ensemble_that_is_restarted_has_all_that_was_acknowledged() {

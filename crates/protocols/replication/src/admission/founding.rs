@@ -106,7 +106,7 @@ impl MissingInitialVoters {
 impl AdmissionState {
     /// Sets when this member founds an ensemble if it is empty. The engine must review its
     /// admission at the next deadline.
-    pub fn set_bootstrap(&mut self, bootstrap: BootstrapPolicy, now: Time) {
+    pub(crate) fn set_bootstrap(&mut self, bootstrap: BootstrapPolicy, now: Time) {
         self.bootstrap.policy = bootstrap;
         self.bootstrap.is_starting = false;
         if self.may_found() && bootstrap == BootstrapPolicy::All {

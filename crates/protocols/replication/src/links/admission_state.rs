@@ -59,8 +59,7 @@ impl PeerLinks {
     }
 
     /// The connected servers that run with this ensemble's identity, but are not among `members`.
-    #[must_use]
-    pub fn joining_servers(&self, members: &Configuration) -> Vec<NodeId> {
+    pub(crate) fn joining_servers(&self, members: &Configuration) -> Vec<NodeId> {
         let has_joined =
             |peer: &MemberIntroduction| peer.identity.stage == identity::IdentityStage::Confirmed;
         let peers = self.introductions().into_iter().filter(|(_, peer)| has_joined(peer));
@@ -87,8 +86,7 @@ impl PeerLinks {
     }
 
     /// This member's admission state and configuration differences, for monitoring.
-    #[must_use]
-    pub fn membership_status(&self) -> MembershipStatus {
+    pub(crate) fn membership_status(&self) -> MembershipStatus {
         let (identity, votes) = (self.admission.identity(), self.admission.may_vote());
         MembershipStatus {
             identity,

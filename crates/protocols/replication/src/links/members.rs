@@ -32,7 +32,7 @@ impl PeerLinks {
 
     /// Takes the addresses of a file that the running member has reread. They apply from the next
     /// dial on.
-    pub fn reload_addresses(&mut self, file: &Configuration) {
+    pub(crate) fn reload_addresses(&mut self, file: &Configuration) {
         self.unconfirmed.retain(|node| !file.is_member(*node));
         self.addresses
             .extend(file.members().filter_map(|it| Some((it, file.addresses(it)?.clone()))));

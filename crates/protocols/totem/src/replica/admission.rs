@@ -12,51 +12,16 @@ use super::message::OrderedMessage;
 use super::{Replica, emit_event};
 use base::{NodeId, Rng, Time};
 use broadcast::Output;
-use replication::{ConfigFileSummary, Configuration, LeaderSearchTimer, MembershipStatus};
+use replication::{ConfigFileSummary, Configuration, LeaderSearchTimer, MeshEngine, PeerLinks};
 use std::sync::Arc;
 use trace::EnsembleEvent;
 
 impl Replica {
-    /// How this member relates to the rest of its ensemble.
-    #[must_use]
-    pub fn membership_status(&self) -> MembershipStatus {
-        self.links.membership_status()
-    }
-
-    /// Records the contents of this member's configuration file, for comparison with the files of
-    /// the other members.
-    pub fn set_config_summary(&mut self, summary: ConfigFileSummary, out: &mut Vec<Output>) {
-        self.links.set_config_summary(summary, self.log.configuration().1, out);
-    }
-
-    /// Takes the addresses of a configuration file that this member has reread.
-    pub fn reload_addresses(&mut self, file: &Configuration) {
-        self.links.reload_addresses(file);
-    }
-
-    /// Sets when this member founds an ensemble if it has no data. Call it right after the start,
-    /// and whenever the value changes.
-    pub fn set_bootstrap(&mut self, bootstrap: broadcast::BootstrapPolicy, now: Time) {
-        self.links.admission.set_bootstrap(bootstrap, now);
-    }
-
     /// Whether `node` takes part in this member's epoch, and therefore has the whole log and may
     /// vote.
     #[must_use]
     pub fn is_synced(&self, node: NodeId) -> bool {
         self.serving_epoch().is_some_and(|epoch| epoch.members.contains(&node))
-    }
-
-    /// The connected servers that wait to be added to the ensemble.
-    #[must_use]
-    pub fn joining_servers(&self) -> Vec<NodeId> {
-        self.links.joining_servers(self.members_in_force())
-    }
-
-    /// The last configuration known to be committed.
-    #[must_use]
-    pub fn members_in_force(&self) -> &Configuration {
-        &self.members.1
     }
 
     /// Handles a change in the admission of this member or of a connected member.
@@ -130,6 +95,25 @@ impl Replica {
         let since_ms = u64::try_from(lasts.as_millis()).unwrap_or(u64::MAX);
         let round = self.ring.id().seq.cast_signed();
         emit_event(EnsembleEvent::ElectionStalled { round, since_ms, voted, missing }, out);
+    }
+}
+
+impl MeshEngine for Replica {
+    fn links(&self) -> &PeerLinks {
+        &self.links
+    }
+
+    fn links_mut(&mut self) -> &mut PeerLinks {
+        &mut self.links
+    }
+
+    /// The last configuration known to be committed.
+    fn members_in_force(&self) -> &Configuration {
+        &self.members.1
+    }
+
+    fn set_config_summary(&mut self, summary: ConfigFileSummary, out: &mut Vec<Output>) {
+        self.links.set_config_summary(summary, self.log.configuration().1, out);
     }
 }
 

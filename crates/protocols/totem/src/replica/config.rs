@@ -131,7 +131,7 @@ pub const RING: &str = "ring";
 pub const EPOCH: &str = "epoch";
 /// The register that distinguishes logs that started from different states, as in the other
 /// engines.
-pub const HISTORY: &str = "history";
+pub const HISTORY: &str = replication::ImportedStateId::REGISTER;
 /// The register in which the host records the zxid of a received state that is later than its
 /// announced base. Without it, a log that ends before the state would look damaged.
 pub const RECEIVED_STATE: &str = "received";

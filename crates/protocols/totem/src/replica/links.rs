@@ -2,7 +2,7 @@
 //! connections.
 
 use super::message::{LinkMessage, RingCandidates};
-use super::{Replica, TimerKind, emit_event};
+use super::{Replica, TimerKind};
 use crate::contract;
 use crate::message::Message;
 use base::{Lsn, Machine, NodeId, Time};
@@ -11,7 +11,6 @@ use bytes::Bytes;
 use replication::{Configuration, LinkReadOutcome};
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use trace::EnsembleEvent;
 
 impl Replica {
     /// Handles every message that these bytes complete.
@@ -224,10 +223,7 @@ impl Replica {
         now: Time,
         out: &mut Vec<Output>,
     ) {
-        self.links.flush(link, out);
-        out.push(Output::Close { link });
-        let peer = self.links.node(link);
-        emit_event(EnsembleEvent::LinkRefused { link: link.0, peer, reason }, out);
+        self.links.close_with_reason(link, reason, out);
         self.link_down(link, now, out);
     }
 

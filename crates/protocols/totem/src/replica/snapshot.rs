@@ -14,9 +14,9 @@
 
 use super::epochs::EpochPhase;
 use super::message::{LinkMessage, OrderedMessage, SnapshotBase};
-use super::{HISTORY, Replica, TimerKind};
+use super::{Replica, TimerKind};
 use base::{NodeId, Time};
-use broadcast::{LinkId, Output, Record};
+use broadcast::{LinkId, Output};
 use bytes::Bytes;
 use replication::Configuration;
 use replication::log::{Entry, Log};
@@ -169,7 +169,7 @@ impl Replica {
             }
             return Err(format!("the state at {index} is not needed"));
         }
-        self.adopt_history_id(history, out);
+        self.history.adopt(history, &mut self.journal, out);
         let mark = (index, epoch, at);
         Log::record_incoming_base(mark, &configuration, &mut self.journal, out);
         let configuration = Arc::new(configuration);
@@ -246,22 +246,9 @@ impl Replica {
         }
     }
 
-    /// The history id sent in greetings. It is 0 while the log is empty, and 1 if the log started
-    /// from an empty state. Any other value is the number of the state from which the log started.
+    /// The history id that this member sends in greetings and with snapshots.
     pub(super) fn greeting_history_id(&self) -> u64 {
-        match self.history {
-            0 => u64::from(self.log.last_index() > 0),
-            history => history,
-        }
-    }
-
-    /// Permanently adopts the history id of another member's snapshot.
-    pub(super) fn adopt_history_id(&mut self, history: u64, out: &mut Vec<Output>) {
-        if history > 1 && self.history != history {
-            self.history = history;
-            let record = Record::Register { name: HISTORY, value: history.cast_signed() };
-            self.journal.persist(record, out);
-        }
+        self.history.announced(self.log.last_index())
     }
 }
 

@@ -1,6 +1,4 @@
 //! Macros for the adapter code that is the same for Raft, Paxos and Totem, apart from the types.
-//! These engines have methods with the same names and signatures, but no common trait declares
-//! them.
 
 /// Defines the type `$config`, from which the engine `$engine` starts. `Config` must name the
 /// engine's own configuration. `configuration_parser` is for engines that recognize
@@ -52,49 +50,13 @@ macro_rules! engine_config {
     };
 }
 
-/// Implements the methods of `JournalEngine` that just call the engine's own method of the same
-/// name. The argument `leader` adds the methods that exist only in engines with a leader; the
-/// module must then have a function `engine_role` that translates the engine's roles.
+/// Implements the methods of `JournalEngine` that Raft and Paxos have with the same signatures. The
+/// module must have a function `engine_role` that translates the engine's roles.
 macro_rules! delegate {
     () => {
-        fn members_in_force(&self) -> &replication::Configuration {
-            Self::members_in_force(self)
-        }
-
-        fn reload_addresses(&mut self, file: &replication::Configuration) {
-            Self::reload_addresses(self, file);
-        }
-
-        fn joiners(&self) -> Vec<base::NodeId> {
-            Self::joining_servers(self)
-        }
-
         fn view(&self) -> trace::view::RoleDescription {
             Self::view(self)
         }
-
-        fn relations(&self) -> replication::MembershipStatus {
-            Self::membership_status(self)
-        }
-
-        fn set_profile(
-            &mut self,
-            profile: replication::ConfigFileSummary,
-            out: &mut Vec<broadcast::Output>,
-        ) {
-            Self::set_config_summary(self, profile, out);
-        }
-
-        fn set_bootstrap(&mut self, bootstrap: broadcast::BootstrapPolicy, now: base::Time) {
-            Self::set_bootstrap(self, bootstrap, now);
-        }
-
-        fn follow_addresses_of_log(&mut self) {
-            Self::follow_addresses_of_log(self);
-        }
-    };
-    (leader) => {
-        delegate!();
 
         fn leader(&self) -> Option<base::NodeId> {
             Self::leader(self)

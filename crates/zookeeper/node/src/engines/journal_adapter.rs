@@ -257,7 +257,7 @@ impl<E: JournalEngine> MemberEngine for JournalEngineAdapter<E> {
         if listed.is_some() {
             self.initial = members.clone(); // may list a new server
         }
-        self.engine.set_profile(ConfigFileSummary { settings, members: listed }, out);
+        self.engine.set_config_summary(ConfigFileSummary { settings, members: listed }, out);
     }
 
     fn reload_server_lines(&mut self, _: Time, lines: &Membership, _: &mut Vec<Output>) -> bool {
@@ -278,11 +278,11 @@ impl<E: JournalEngine> MemberEngine for JournalEngineAdapter<E> {
 
     fn joiners(&self) -> Vec<NodeId> {
         let is_alone = self.committed.voters().count() == 1;
-        if is_alone { self.engine.joiners() } else { Vec::new() }
+        if is_alone { self.engine.joining_servers() } else { Vec::new() }
     }
 
     fn relations(&self) -> Option<MembershipStatus> {
-        Some(self.engine.relations())
+        Some(self.engine.membership_status())
     }
 
     fn configuration(&self) -> Option<&Membership> {

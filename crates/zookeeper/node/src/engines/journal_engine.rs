@@ -2,17 +2,15 @@
 
 #[cfg(doc)]
 use super::MemberEngine;
-use base::{Machine, NodeId, Time, Zxid};
-use broadcast::{Input, LinkId, LogSlot, OrderingMode, Output};
-use replication::{ConfigFileSummary, Configuration, MembershipStatus};
+use base::{NodeId, Time, Zxid};
+use broadcast::{LinkId, LogSlot, OrderingMode, Output};
+use replication::{Configuration, MeshEngine};
 use std::collections::BTreeMap;
 use std::fmt;
 use trace::view::{LogEntryDescription, RoleDescription, SummarizeItem};
 
 /// An engine with an elected leader, with the queries that the service needs beyond the contract.
-pub(super) trait JournalEngine:
-    Machine<Input = Input, Output = Output> + fmt::Debug + Send
-{
+pub(super) trait JournalEngine: MeshEngine + fmt::Debug + Send {
     /// Whether the engine orders transactions or requests.
     const ORDER: OrderingMode = OrderingMode::Transactions;
 
@@ -76,35 +74,14 @@ pub(super) trait JournalEngine:
         self.learner(link).map(|(node, _)| node)
     }
 
-    /// The configuration that the engine uses for quorums.
-    fn members_in_force(&self) -> &Configuration;
-
     /// Whether the log has no change of members after this position, which was delivered last. Only
     /// for engines that recognize a reconfiguration in a log entry.
     fn has_delivered_members(&self, delivered: Zxid) -> bool {
         self.committed_zxid() == delivered
     }
 
-    /// Takes the addresses of a configuration file that was reread.
-    fn reload_addresses(&mut self, file: &Configuration);
-
-    /// The connected servers that wait to be added.
-    fn joiners(&self) -> Vec<NodeId>;
-
-    /// As [`MemberEngine::relations`].
-    fn relations(&self) -> MembershipStatus;
-
-    /// Passes the content of the configuration file to the engine.
-    fn set_profile(&mut self, summary: ConfigFileSummary, out: &mut Vec<Output>);
-
-    /// As [`MemberEngine::set_bootstrap`].
-    fn set_bootstrap(&mut self, bootstrap: broadcast::BootstrapPolicy, now: Time);
-
     /// Whether a reconfiguration is possible now.
     fn may_reconfigure(&self) -> bool;
-
-    /// Uses the addresses in the log from now on, instead of those in the file.
-    fn follow_addresses_of_log(&mut self);
 
     /// Calls `take` for each transaction that a journal record holds.
     fn each_item(record: &LogSlot, take: &mut dyn FnMut(Zxid, &[u8])) {

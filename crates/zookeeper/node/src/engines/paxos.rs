@@ -17,7 +17,7 @@ engine_config!(PaxosConfig, Paxos, "Paxos", configuration_parser = reconfigurati
 impl JournalEngine for Paxos {
     const STORES_COMMIT_POSITION: bool = true;
 
-    delegate!(leader);
+    delegate!();
 
     fn log_view(&self, count: u64, summarize: SummarizeItem) -> Option<Vec<LogEntryDescription>> {
         Some(Paxos::log_view(self, count, summarize))

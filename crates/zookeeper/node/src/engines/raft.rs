@@ -14,7 +14,7 @@ use wire::quorum::Membership;
 engine_config!(RaftConfig, Raft, "Raft", configuration_parser = reconfiguration_in);
 
 impl JournalEngine for Raft {
-    delegate!(leader);
+    delegate!();
 
     fn log_view(&self, count: u64, summarize: SummarizeItem) -> Option<Vec<LogEntryDescription>> {
         Some(Raft::log_view(self, count, summarize))

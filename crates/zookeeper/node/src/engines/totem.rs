@@ -1,6 +1,6 @@
 //! The adapter for Totem, in which every member orders its own clients' requests.
 
-use super::adapter::{delegate, engine_config};
+use super::adapter::engine_config;
 use super::journal_adapter::{JournalEngineAdapter, to_engine_configuration};
 use super::journal_engine::{EngineRole, EngineStatus, JournalEngine};
 use super::{EngineStartParams, MemberEngine, OfflineEngineLog, StartEngine, last_entry_position};
@@ -10,6 +10,7 @@ use broadcast::{LinkId, OrderingMode, Output, RecoveredJournal};
 use replication::Configuration;
 use std::collections::BTreeMap;
 use totem::replica::{Config, EPOCH, HISTORY, RING, Replica, Role};
+use trace::view::RoleDescription;
 use wire::quorum::Membership;
 
 engine_config!(TotemConfig, Replica, "Totem");
@@ -17,7 +18,9 @@ engine_config!(TotemConfig, Replica, "Totem");
 impl JournalEngine for Replica {
     const ORDER: OrderingMode = OrderingMode::Requests;
 
-    delegate!();
+    fn view(&self) -> RoleDescription {
+        Replica::view(self)
+    }
 
     fn reconfigure(&mut self, target: Configuration) {
         Replica::reconfigure(self, target);
