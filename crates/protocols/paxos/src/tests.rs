@@ -25,7 +25,8 @@ use crate::run::VoteRun;
 use crate::value::{SlotPayload, SlotValue};
 use base::{NodeId, Zxid};
 use broadcast::LinkId;
-use harness::{Cluster, ClusterHarness, text_item};
+use harness::{Cluster, text_item};
+use sim_kit::cluster::scenarios::leaders::successor_of_1;
 
 const fn ballot(round: u64, node: u64) -> Ballot {
     Ballot { round, node: NodeId(node) }
@@ -47,12 +48,6 @@ fn accept(chosen: u64, ballot: Ballot, first: u64, values: Vec<SlotValue>) -> Me
 /// A leader's first heartbeat, which is not a periodic one.
 fn lead(ballot: Ballot, chosen: u64) -> Message {
     Message::Lead { ballot, chosen, round: 1, beat: false }
-}
-
-/// Waits until a member other than member 1 is primary, and returns that member.
-fn successor_of_1(cluster: &mut Cluster) -> u64 {
-    cluster.run_until("another one leads", |cluster| cluster.primary().is_some_and(|id| id != 1));
-    cluster.primary().expect("it was seen")
 }
 
 /// Asserts that member 1 has reported an event with this text.

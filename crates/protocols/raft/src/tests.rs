@@ -25,15 +25,10 @@ use crate::log::{Entry, EntryPayload};
 use crate::{Config, CorruptLogError, PersistedState, Raft};
 use base::{NodeId, Rng, Time, Zxid};
 use broadcast::LinkId;
-use harness::{Cluster, ClusterHarness, text_item};
+use harness::{Cluster, text_item};
 pub(crate) use sim_kit::cluster::configuration as of;
 use sim_kit::cluster::scenarios::cluster_with_fake_peers;
-
-/// Waits until a member other than member 1 is primary, and returns that member.
-fn successor_of_1(cluster: &mut Cluster) -> u64 {
-    cluster.run_until("another one leads", |cluster| cluster.primary().is_some_and(|id| id != 1));
-    cluster.primary().expect("it was seen")
-}
+use sim_kit::cluster::scenarios::leaders::{successor_of_1, voters};
 
 /// A cluster of three in which only member 1 runs the engine, and a connection from member 2 to it.
 /// The test acts as members 2 and 3.
@@ -55,10 +50,6 @@ fn elected_in(term: u64) -> Cluster {
 fn recover(voters: &[u64], state: PersistedState) -> Result<Raft, CorruptLogError> {
     let config = Config::new(NodeId(1), 1, of(voters, &[]));
     Raft::recover(config, state, Rng::new(1), Time::ZERO, &mut Vec::new())
-}
-
-fn voters(cluster: &Cluster, id: u64) -> Vec<u64> {
-    cluster.status(id).configuration.voters().map(|node| node.0).collect()
 }
 
 /// An item whose text is `term.at`.

@@ -66,4 +66,4 @@ pub use lifecycle::Cluster;
 pub use net::{LinkEndId, Net, Packet};
 pub use node::RunningMember;
 pub use protocol::{CLUSTER_ID, ClusterProtocol, random_limits};
-pub use transcript::{Transcript, quoted};
+pub use transcript::{Transcript, log_record_text, quoted};

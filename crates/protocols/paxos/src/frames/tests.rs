@@ -8,10 +8,10 @@ use crate::members::MembersAndQuorums;
 use crate::message::{Message, SnapshotBase};
 use crate::run::{VoteRun, VoteRunWriter};
 use crate::value::{SlotPayload, SlotValue};
-use base::{NodeId, Rng, Zxid};
+use base::{NodeId, Zxid};
 use broadcast::ReadLevel;
 use bytes::Bytes;
-use replication::frames::{HEADER, frame_len, put_frame};
+use replication::frames::put_frame;
 use replication::{Configuration, EngineMessage as _, MEMBERS_MAX, ReadIndexMessage};
 
 const BALLOT: Ballot = Ballot { round: 9, node: NodeId(3) };
@@ -79,14 +79,8 @@ fn all() -> Vec<Message> {
 }
 
 #[test]
-fn every_message_round_trips_alone_and_in_a_stream() {
-    for message in all() {
-        let bytes = message.to_frame();
-        assert_eq!(frame_len(&bytes, 1000), Ok(Some(bytes.len())));
-        assert_eq!(Message::decode(&bytes).as_ref(), Ok(&message));
-    }
-    let stream: Vec<u8> = all().iter().flat_map(|message| message.to_frame().to_vec()).collect();
-    assert_eq!(Message::decode_all(&stream.into()), all());
+fn messages_round_trip_and_damage_is_found() {
+    sim_kit::cluster::scenarios::check_codec(&all());
 }
 
 #[test]
@@ -96,46 +90,6 @@ fn the_leaders_frame_is_an_accept_and_holds_the_run_for_the_journals() {
     let expected = Message::Accept { chosen: 7, run: VoteRun::from_values(BALLOT, 8, values()) };
     assert_eq!(Message::decode(&frame).as_ref(), Ok(&expected));
     assert_eq!(run, VoteRun::from_values(BALLOT, 8, values()));
-}
-
-#[test]
-fn cut_frames_and_flipped_bits_are_found() {
-    for message in all() {
-        let bytes = message.to_frame();
-        for bit in 32..bytes.len() * 8 {
-            let mut wrong = bytes.to_vec();
-            wrong[bit / 8] ^= 1 << (bit % 8);
-            assert!(Message::decode(&wrong.into()).is_err(), "{message:?}, bit {bit}");
-        }
-        for len in 0..bytes.len() {
-            assert!(Message::decode(&bytes.slice(..len)).is_err(), "{message:?}, cut at {len}");
-        }
-    }
-}
-
-/// A corrupt body with a valid checksum.
-#[test]
-fn every_decodable_body_round_trips() {
-    let (mut rng, all) = (Rng::new(1), all());
-    let (mut read, mut refused) = (0, 0);
-    for _ in 0..30_000 {
-        let mut body = rng.pick(&all).to_frame()[HEADER..].to_vec();
-        for _ in 0..rng.below(3) {
-            let at = rng.below(body.len() as u64) as usize;
-            body[at] = rng.next_u64() as u8;
-        }
-        body.truncate(rng.between(1, 2 * body.len() as u64) as usize);
-        let mut wrong = Vec::new();
-        put_frame(&mut wrong, |out| out.extend_from_slice(&body));
-        match Message::decode(&wrong.into()) {
-            Ok(message) => {
-                assert_eq!(Message::decode(&message.to_frame()).as_ref(), Ok(&message));
-                read += 1;
-            }
-            Err(_) => refused += 1,
-        }
-    }
-    assert!(read > 1000 && refused > 1000, "{read} read, {refused} refused");
 }
 
 #[test]

@@ -1,11 +1,10 @@
 //! Members that have lost their disks.
 
-use super::harness::{Cluster, ClusterHarness, ms};
+use super::harness::{Cluster, ClusterHarness, Setup, ms};
 use super::{ballot, hand_over};
 use crate::message::Message;
 use crate::status::Role;
-use base::NodeId;
-use broadcast::ReadLevel;
+use sim_kit::cluster::scenarios::leaders;
 
 fn with_item(size: u64) -> Cluster {
     let mut cluster = Cluster::led_by_1(size);
@@ -18,17 +17,7 @@ fn scenario_14_a_lost_member_counts_for_no_value_no_read_and_no_election() {
     let mut cluster = with_item(3);
     cluster.pause(2);
     cluster.lose_disk(3);
-    cluster.start(3);
-    cluster.advance_time(ms(400));
-    cluster.propose(1, &["b"]);
-    let read = cluster.read(1, ReadLevel::Linearizable);
-    cluster.advance_time(ms(200));
-    assert_eq!(cluster.status(3).last_slot, cluster.status(1).last_slot, "it follows");
-    assert_eq!(
-        (cluster.applied_items(1), cluster.read_position(1, read)),
-        (vec!["a".to_owned()], None)
-    );
-    assert!(cluster.disks[&3].is_lost() && !cluster.members[&1].engine.is_synced(NodeId(3)));
+    leaders::lost_member_does_not_count(&mut cluster);
     cluster.crash(1);
     cluster.resume(2);
     cluster.advance_time(ms(10_000));
@@ -71,12 +60,5 @@ fn promises_of_several_members_count_only_when_they_are_confirmed() {
 
 #[test]
 fn a_paused_follower_is_not_synced() {
-    let mut cluster = with_item(3);
-    let is_synced = |cluster: &Cluster| cluster.members[&1].engine.is_synced(NodeId(3));
-    assert!(is_synced(&cluster));
-    cluster.pause(3);
-    cluster.advance_time(ms(1_200));
-    assert!(!is_synced(&cluster));
-    cluster.resume(3);
-    cluster.run_until("it is synced again", is_synced);
+    leaders::paused_follower_is_not_synced::<Setup>();
 }

@@ -5,13 +5,14 @@ mod transcript;
 
 use crate::message::Message;
 use crate::{
-    Ballot, CHOSEN, Config, Configuration, HISTORY, LeaseConfig, NODE, Paxos, PersistedState,
-    ROUND, ReplicationLimits, Status,
+    Ballot, CHOSEN, Config, Configuration, LeaseConfig, NODE, Paxos, PersistedState, ROUND,
+    ReplicationLimits, Status,
 };
 use base::{NodeId, Rng, Time};
 use broadcast::{Output, Record};
 use bytes::Bytes;
 use check::Checker;
+use sim_kit::cluster::scenarios::leaders::LeaderProtocol;
 use sim_kit::cluster::{
     CLUSTER_ID, ClusterProtocol, Disk, address, item_configuration, random_limits,
 };
@@ -151,18 +152,27 @@ impl ClusterProtocol for Setup {
     }
 }
 
+impl LeaderProtocol for Setup {
+    fn limits_mut(&mut self) -> &mut ReplicationLimits {
+        &mut self.limits
+    }
+
+    fn set_lease(&mut self, lease: LeaseConfig) {
+        self.lease = Some(lease);
+    }
+
+    fn is_synced(engine: &Paxos, node: NodeId) -> bool {
+        engine.is_synced(node)
+    }
+
+    fn log_end(engine: &Paxos) -> u64 {
+        engine.core.log.last_slot()
+    }
+}
+
 /// The durable state that a member recovers from this disk.
 pub(super) fn durable(disk: &Disk) -> PersistedState {
-    PersistedState {
-        round: disk.register_value(ROUND),
-        node: disk.register_value(NODE),
-        chosen: disk.register_value(CHOSEN),
-        history: disk.register_value(HISTORY).cast_unsigned(),
-        bases: disk.log_bases(),
-        slots: disk.slots().to_vec(),
-        applied: disk.snapshot_position(),
-        is_lost: disk.is_lost(),
-    }
+    PersistedState { bases: disk.log_bases(), ..disk.durable_log().into() }
 }
 
 /// The ballot whose promise is on this disk.

@@ -1,11 +1,11 @@
 //! Reconfiguration.
 
-use super::harness::{Cluster, ClusterHarness, ms};
+use super::harness::{Cluster, ClusterHarness, Setup, ms};
 use super::{accept, alone, ballot, hand_over, no_op, preparing, proposed, successor_of_1, value};
 use crate::message::Message;
 use crate::run::VoteRun;
 use crate::status::Role;
-use broadcast::{RejectionReason, UndeliveredOutcome};
+use sim_kit::cluster::scenarios::leaders::{self, voters};
 
 /// Member 1 has voted in ballot 3.2 to make member 3 the only member, and now leads with the
 /// promise of member 2. Also returns its ballot.
@@ -49,10 +49,6 @@ fn a_promise_by_the_old_members_does_not_cover_the_new_ones() {
         (3, Role::Follower),
         "it is done"
     );
-}
-
-fn voters(cluster: &Cluster, id: u64) -> Vec<u64> {
-    cluster.status(id).configuration.voters().map(|node| node.0).collect()
 }
 
 #[test]
@@ -215,17 +211,7 @@ fn scenario_43_a_change_ends_wherever_the_connections_break() {
 
 #[test]
 fn scenario_44_there_is_one_change_at_a_time() {
-    let mut cluster = Cluster::led_by_1(3);
-    [2, 3].into_iter().for_each(|id| cluster.suspend_syncs(id));
-    cluster.propose(1, &["members 1,2 "]);
-    assert!(!cluster.members[&1].engine.may_reconfigure());
-    let second = cluster.propose(1, &["members 1,3 "])[0];
-    let refused = Some(Some(UndeliveredOutcome::Rejected(RejectionReason::Reconfiguring)));
-    assert_eq!(cluster.proposal_outcome(1, second), refused);
-    [2, 3].into_iter().for_each(|id| cluster.resume_syncs(id));
-    cluster.advance_time(ms(500));
-    assert_eq!(voters(&cluster, 1), [1, 2]);
-    assert!(cluster.members[&1].engine.may_reconfigure());
+    leaders::one_reconfiguration_at_a_time::<Setup>();
 }
 
 #[test]

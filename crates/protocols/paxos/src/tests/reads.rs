@@ -2,14 +2,12 @@
 
 use super::harness::{Cluster, ClusterHarness, Setup, ms};
 use super::{alone, ballot, preparing, successor_of_1, value};
-use crate::LeaseConfig;
 use crate::message::Message;
 use crate::run::VoteRun;
-use crate::status::Role;
 use base::{NodeId, Zxid};
 use broadcast::{Input, ReadLevel, RejectionReason, UndeliveredOutcome};
 use replication::ReadIndexMessage;
-use sim_kit::cluster::scenarios;
+use sim_kit::cluster::scenarios::{self, leaders};
 
 #[test]
 fn reads_at_the_leader_a_follower_and_a_learner_see_what_was_chosen() {
@@ -54,52 +52,20 @@ fn scenario_34_a_partitioned_or_paused_leader_answers_no_read() {
     }
 }
 
-/// A cluster led by member 1, with one chosen value and a lease that allows for 25 % clock drift.
-fn led_by_1_with_leases() -> Cluster {
-    let mut cluster =
-        Cluster::led_by_1_with(3, |setup| setup.lease = Some(LeaseConfig { drift_percent: 25 }));
-    cluster.propose(1, &["a"]);
-    cluster.advance_time(ms(300));
-    cluster
-}
-
 #[test]
 fn scenario_35_a_lease_answers_without_a_round_until_it_is_over() {
-    let mut cluster = led_by_1_with_leases();
-    let began = cluster.now;
-    cluster.isolate(1);
-    let read = cluster.read(1, ReadLevel::Linearizable);
-    assert_eq!(cluster.read_position(1, read), Some(1), "at once");
-    // With 25 % drift, a timeout of 1000 ms gives a lease of 800 ms.
-    cluster.advance_time(ms(810));
-    assert!(cluster.now.since(began) < ms(1000) && cluster.status(1).role == Role::Leader);
-    let read = cluster.read(1, ReadLevel::Linearizable);
-    assert_eq!(
-        cluster.read_position(1, read),
-        None,
-        "the lease expires before another member can lead"
-    );
+    leaders::lease_answers_until_it_expires::<Setup>();
 }
 
 #[test]
 #[should_panic(expected = "a read at 0x1, decided was 0x2")]
 fn scenario_35_clock_drift_beyond_the_bound_is_detected_as_a_stale_lease_read() {
-    let mut cluster = led_by_1_with_leases();
-    // From here on the leader's clock is stopped.
-    let paused_at = cluster.now;
-    cluster.isolate(1);
-    cluster.pause(1);
-    let leader = successor_of_1(&mut cluster);
-    cluster.propose(leader, &["b"]);
-    assert_eq!(cluster.status(leader).chosen_at, Zxid(2));
-    cluster.resume(1);
-    cluster.now = paused_at;
-    cluster.request_read(1, ReadLevel::Linearizable);
+    leaders::read_with_a_stopped_clock::<Setup>();
 }
 
 #[test]
 fn scenario_36_a_voter_honours_the_lease_across_a_restart() {
-    let mut cluster = led_by_1_with_leases();
+    let mut cluster = leaders::led_by_1_with_leases::<Setup>();
     cluster.isolate(1);
     [2, 3].into_iter().for_each(|id| cluster.restart(id));
     cluster.advance_time(ms(700));
@@ -112,7 +78,7 @@ fn scenario_36_a_voter_honours_the_lease_across_a_restart() {
 
 #[test]
 fn a_leader_that_sent_a_hand_over_has_no_lease() {
-    let mut cluster = led_by_1_with_leases();
+    let mut cluster = leaders::led_by_1_with_leases::<Setup>();
     cluster.pause(3);
     cluster.feed_input(1, Input::TransferRequested { to: NodeId(3) });
     cluster.run_until_idle();

@@ -1,6 +1,6 @@
 //! Snapshot transfer.
 
-use super::harness::{Cluster, ClusterHarness, members, ms, text_item};
+use super::harness::{Cluster, ClusterHarness, Setup, members, ms, text_item};
 use super::{accept, alone, assert_reported, ballot, elected, lead, no_op, value};
 use crate::ReplicationState;
 use crate::log::{DeliveryPosition, SlotPosition};
@@ -10,7 +10,7 @@ use crate::status::Role;
 use base::{NodeId, Zxid};
 use broadcast::ServingRole;
 use replication::ReadIndexMessage;
-use sim_kit::cluster::scenarios;
+use sim_kit::cluster::scenarios::leaders;
 
 /// A cluster of three members that keep only one delivered entry in memory. Member 3 has missed
 /// nine entries.
@@ -283,9 +283,5 @@ fn scenarios_29_67_the_log_on_disk_is_compacted_after_a_checkpoint_or_kept() {
 
 #[test]
 fn one_snapshot_is_enough_under_write_load() {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    let limits = &mut cluster.setup.limits;
-    (limits.recent_entries, limits.recent_bytes, limits.append_size_max) = (1, 1, 100);
-    (limits.inflight_max, limits.inflight_bytes_max) = (1, 100);
-    scenarios::catches_up_with_one_snapshot(cluster);
+    leaders::one_snapshot_is_enough::<Setup>();
 }

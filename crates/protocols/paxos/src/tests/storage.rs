@@ -1,23 +1,16 @@
 //! Disk faults: crashes at every record, corruption, failures and slow writes.
 
-use super::harness::{Cluster, ClusterHarness, durable, members, ms};
+use super::harness::{Cluster, ClusterHarness, Setup, durable, members, ms};
 use super::successor_of_1;
 use crate::status::Role;
 use crate::{Config, CorruptLogError, Paxos, PersistedState};
 use base::{Lsn, NodeId, Rng, Time, Zxid};
 use broadcast::{Input, RejectionReason, ServingRole, UndeliveredOutcome};
+use sim_kit::cluster::scenarios::leaders;
 
 #[test]
 fn a_whole_ensemble_that_is_restarted_has_all_that_was_acknowledged() {
-    let mut cluster = Cluster::with_voters(3);
-    let leader = cluster.wait_for_agreed_primary();
-    cluster.propose(leader, &["a", "b"]);
-    (1..=3).for_each(|id| cluster.restart(id));
-    let leader = cluster.wait_for_agreed_primary();
-    cluster.advance_time(ms(500));
-    cluster.assert_all_applied(&["a", "b"]);
-    cluster.propose(leader, &["c"]);
-    cluster.assert_all_applied(&["a", "b", "c"]);
+    leaders::restart_of_all_members_loses_nothing::<Setup>();
 }
 
 /// All members lose power at once, during an election and during a batch, and each keeps part of
@@ -116,13 +109,5 @@ fn scenario_60_two_fast_disks_choose_without_that_of_the_leader() {
 
 #[test]
 fn scenario_61_completions_of_an_earlier_run_mean_nothing() {
-    let mut cluster = Cluster::with_voters(1);
-    cluster.wait_for_agreed_primary();
-    cluster.restart(1);
-    cluster.suspend_syncs(1);
-    cluster.feed_input(1, Input::Durable { upto: Lsn(0) });
-    cluster.advance_time(ms(5_000));
-    assert_eq!(cluster.primary(), None, "its own promise is not durable in this run");
-    cluster.resume_syncs(1);
-    cluster.wait_for_agreed_primary();
+    leaders::completions_of_an_earlier_run_mean_nothing::<Setup>();
 }

@@ -3,11 +3,11 @@
 use super::Message;
 use crate::log::{Entry, EntryPayload};
 use crate::tests::of;
-use base::{Rng, Zxid};
+use base::Zxid;
 use broadcast::ReadLevel;
 use bytes::Bytes;
+use replication::ReadIndexMessage;
 use replication::frames::frame_len;
-use replication::{EngineMessage as _, ReadIndexMessage};
 use std::sync::Arc;
 
 fn all() -> Vec<Message> {
@@ -49,35 +49,8 @@ fn all() -> Vec<Message> {
 }
 
 #[test]
-fn every_message_round_trips() {
-    for message in all() {
-        let bytes = message.to_frame();
-        assert_eq!(frame_len(&bytes, 1000), Ok(Some(bytes.len())));
-        assert_eq!(Message::decode(&bytes).as_ref(), Ok(&message));
-    }
-}
-
-#[test]
-fn a_flipped_bit_is_found_and_nothing_panics() {
-    let mut rng = Rng::new(1);
-    for message in all() {
-        let bytes = message.to_frame();
-        for bit in 32..bytes.len() * 8 {
-            let mut wrong = bytes.to_vec();
-            wrong[bit / 8] ^= 1 << (bit % 8);
-            assert!(Message::decode(&wrong.into()).is_err(), "{message:?}, bit {bit}");
-        }
-        // A corrupt body with a valid checksum.
-        for _ in 0..200 {
-            let mut body = bytes[super::HEADER..].to_vec();
-            let at = rng.below(body.len() as u64) as usize;
-            body[at] = rng.next_u64() as u8;
-            body.truncate(rng.between(1, body.len() as u64) as usize);
-            let mut wrong = Vec::new();
-            super::put_frame(&mut wrong, |out| out.extend_from_slice(&body));
-            let _may_be_either = Message::decode(&wrong.into());
-        }
-    }
+fn messages_round_trip_and_damage_is_found() {
+    sim_kit::cluster::scenarios::check_codec(&all());
 }
 
 #[test]

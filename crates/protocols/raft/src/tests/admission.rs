@@ -1,14 +1,15 @@
 //! Empty, wiped and restored disks, and members of other ensembles.
 
-use super::harness::{Cluster, ClusterHarness, ms};
+use super::harness::{Cluster, ClusterHarness, Setup, ms};
 use super::recover;
 use crate::candidate::VoteRequest;
 use crate::{PEERS, PersistedState};
 use base::{Machine, NodeId, Time};
-use broadcast::{BootstrapPolicy, Input, LinkId, Output, ReadLevel, ServingRole};
+use broadcast::{BootstrapPolicy, Input, LinkId, Output, ServingRole};
 use bytes::Bytes;
 use replication::{HandshakeGreeting, MeshEngine as _};
 use sim_kit::cluster::Disk;
+use sim_kit::cluster::scenarios::leaders;
 use trace::RefusalReason;
 
 /// A cluster whose members store their identity. No member is started yet.
@@ -262,18 +263,7 @@ fn a_wiped_member_counts_for_no_commit_and_no_read() {
     let mut cluster = founded(&[1, 2, 3]);
     cluster.pause(2);
     wipe(&mut cluster, 3);
-    cluster.start(3);
-    cluster.advance_time(ms(400));
-    cluster.propose(1, &["b"]);
-    let read = cluster.read(1, ReadLevel::Linearizable);
-    cluster.advance_time(ms(200));
-    assert_eq!(cluster.status(3).last_index, cluster.status(1).last_index, "it follows");
-    assert_eq!(
-        (cluster.applied_items(1), cluster.read_position(1, read)),
-        (vec!["a".to_owned()], None)
-    );
-    assert!(!votes(&cluster, 3) && cluster.members[&3].view == ServingRole::WithoutQuorum);
-    assert!(!cluster.members[&1].engine.is_synced(NodeId(3)));
+    leaders::lost_member_does_not_count(&mut cluster);
 }
 
 #[test]
@@ -382,14 +372,7 @@ fn data_without_an_identity_gets_one_when_all_members_are_upgraded() {
 
 #[test]
 fn a_paused_follower_is_not_synced() {
-    let mut cluster = founded(&[1, 2, 3]);
-    let is_synced = |cluster: &Cluster| cluster.members[&1].engine.is_synced(NodeId(3));
-    assert!(is_synced(&cluster));
-    cluster.pause(3);
-    cluster.advance_time(ms(1_200));
-    assert!(!is_synced(&cluster));
-    cluster.resume(3);
-    cluster.run_until("it is synced again", is_synced);
+    leaders::paused_follower_is_not_synced::<Setup>();
 }
 
 #[test]

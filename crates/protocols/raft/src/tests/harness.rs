@@ -5,13 +5,14 @@ mod transcript;
 
 use crate::frames::Message;
 use crate::{
-    Config, Configuration, HISTORY, LeaseConfig, PersistedState, Raft, ReplicationLimits, Status,
-    TERM, VOTE, VOTE_TERM,
+    Config, Configuration, LeaseConfig, PersistedState, Raft, ReplicationLimits, Status, TERM,
+    VOTE, VOTE_TERM,
 };
 use base::{NodeId, Rng, Time};
 use broadcast::{Output, Record};
 use bytes::Bytes;
 use check::Checker;
+use sim_kit::cluster::scenarios::leaders::LeaderProtocol;
 use sim_kit::cluster::{
     CLUSTER_ID, ClusterProtocol, Disk, address, item_configuration, random_limits,
 };
@@ -65,16 +66,7 @@ impl ClusterProtocol for Setup {
             return Raft::open(config, disk.durable_log(), Default::default(), rng, now, out)
                 .expect("a good disk");
         }
-        let state = PersistedState {
-            term: disk.register_value(TERM),
-            vote: disk.register_value(VOTE),
-            vote_term: disk.register_value(VOTE_TERM),
-            history: disk.register_value(HISTORY).cast_unsigned(),
-            bases: disk.log_bases(),
-            slots: disk.slots().to_vec(),
-            applied: disk.snapshot_position(),
-            is_lost: disk.is_lost(),
-        };
+        let state = PersistedState { bases: disk.log_bases(), ..disk.durable_log().into() };
         Raft::recover(config, state, rng, now, out).expect("a good disk")
     }
 
@@ -140,7 +132,25 @@ impl ClusterProtocol for Setup {
     }
 
     fn record_text(record: &Record) -> String {
-        transcript::recorded(record)
+        sim_kit::cluster::log_record_text(record, transcript::slot_text)
+    }
+}
+
+impl LeaderProtocol for Setup {
+    fn limits_mut(&mut self) -> &mut ReplicationLimits {
+        &mut self.limits
+    }
+
+    fn set_lease(&mut self, lease: LeaseConfig) {
+        self.lease = Some(lease);
+    }
+
+    fn is_synced(engine: &Raft, node: NodeId) -> bool {
+        engine.is_synced(node)
+    }
+
+    fn log_end(engine: &Raft) -> u64 {
+        engine.core.log.last_index()
     }
 }
 

@@ -1,10 +1,10 @@
 //! Reconfiguration.
 
-use super::harness::{Cluster, ClusterHarness, ms};
+use super::harness::{Cluster, ClusterHarness, Setup, ms};
 use super::{successor_of_1, voters};
 use crate::Role;
 use base::NodeId;
-use broadcast::{RejectionReason, UndeliveredOutcome};
+use sim_kit::cluster::scenarios::leaders;
 
 #[test]
 fn scenarios_84_85_voters_are_added_through_a_joint_configuration() {
@@ -50,17 +50,7 @@ fn a_joint_configuration_takes_both_majorities() {
 
 #[test]
 fn scenario_88_one_change_at_a_time() {
-    let mut cluster = Cluster::led_by_1(3);
-    [2, 3].into_iter().for_each(|id| cluster.suspend_syncs(id));
-    cluster.propose(1, &["members 1,2 "]);
-    assert!(!cluster.members[&1].engine.may_reconfigure());
-    let contexts = cluster.propose(1, &["members 1,3 "]);
-    let refused = Some(Some(UndeliveredOutcome::Rejected(RejectionReason::Reconfiguring)));
-    assert_eq!(cluster.proposal_outcome(1, contexts[0]), refused);
-    [2, 3].into_iter().for_each(|id| cluster.resume_syncs(id));
-    cluster.advance_time(ms(500));
-    assert_eq!(voters(&cluster, 1), [1, 2]);
-    assert!(cluster.members[&1].engine.may_reconfigure());
+    leaders::one_reconfiguration_at_a_time::<Setup>();
 }
 
 #[test]

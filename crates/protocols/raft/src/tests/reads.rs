@@ -7,7 +7,7 @@ use crate::{LeaseConfig, Role};
 use base::{Machine, NodeId, Zxid};
 use broadcast::{Input, Output, ReadLevel, RejectionReason, RequestTag, UndeliveredOutcome};
 use replication::ReadIndexMessage;
-use sim_kit::cluster::scenarios;
+use sim_kit::cluster::scenarios::{self, leaders};
 
 #[test]
 fn scenarios_73_74_reads_at_the_leader_a_follower_and_a_learner() {
@@ -84,48 +84,15 @@ fn a_round_that_began_before_the_read_does_not_confirm_it() {
     assert_eq!(cluster.read_position(1, second), None);
 }
 
-/// A cluster led by member 1, with one committed entry and a lease that allows for 25 % clock
-/// drift.
-fn led_by_1_with_leases() -> Cluster {
-    let mut cluster =
-        Cluster::led_by_1_with(3, |setup| setup.lease = Some(LeaseConfig { drift_percent: 25 }));
-    cluster.propose(1, &["a"]);
-    cluster.advance_time(ms(300));
-    cluster
-}
-
 #[test]
 fn scenario_76_a_lease_answers_without_a_round_until_it_is_over() {
-    let mut cluster = led_by_1_with_leases();
-    let began = cluster.now;
-    cluster.isolate(1);
-    let read = cluster.read(1, ReadLevel::Linearizable);
-    assert_eq!(cluster.read_position(1, read), Some(1), "at once");
-    // With 25 % drift, a timeout of 1000 ms gives a lease of 800 ms.
-    cluster.advance_time(ms(810));
-    assert!(cluster.now.since(began) < ms(1000) && cluster.status(1).role == Role::Leader);
-    let read = cluster.read(1, ReadLevel::Linearizable);
-    assert_eq!(
-        cluster.read_position(1, read),
-        None,
-        "the lease expires before another member can be elected"
-    );
+    leaders::lease_answers_until_it_expires::<Setup>();
 }
 
 #[test]
 #[should_panic(expected = "a read at 0x1, decided was 0x2")]
 fn scenario_83_clock_drift_beyond_the_bound_is_detected_as_a_stale_lease_read() {
-    let mut cluster = led_by_1_with_leases();
-    // From here on the leader's clock is stopped.
-    let paused_at = cluster.now;
-    cluster.isolate(1);
-    cluster.pause(1);
-    let leader = successor_of_1(&mut cluster);
-    cluster.propose(leader, &["b"]);
-    assert_eq!(cluster.status(leader).committed_at, Zxid(2));
-    cluster.resume(1);
-    cluster.now = paused_at;
-    cluster.request_read(1, ReadLevel::Linearizable);
+    leaders::read_with_a_stopped_clock::<Setup>();
 }
 
 #[test]

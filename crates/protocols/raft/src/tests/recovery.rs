@@ -1,24 +1,16 @@
 //! Recovery from durable state.
 
-use super::harness::{Cluster, ClusterHarness, ms};
+use super::harness::{Cluster, ClusterHarness, Setup, ms};
 use super::{recover, successor_of_1};
 use crate::{Config, PersistedState, Raft};
-use base::{Lsn, Machine, NodeId, Rng, Time, Zxid};
+use base::{Machine, NodeId, Rng, Time, Zxid};
 use broadcast::{Input, LinkId, Output, SlotKind};
 use replication::MeshEngine as _;
+use sim_kit::cluster::scenarios::leaders;
 
 #[test]
 fn a_whole_ensemble_that_is_restarted_has_all_that_was_acknowledged() {
-    let mut cluster = Cluster::with_voters(3);
-    let leader = cluster.wait_for_agreed_primary();
-    cluster.propose(leader, &["a", "b"]);
-    (1..=3).for_each(|id| cluster.restart(id));
-    assert!(cluster.applied_items(1).is_empty(), "the commit index is not known yet");
-    let leader = cluster.wait_for_agreed_primary();
-    cluster.advance_time(ms(500));
-    cluster.assert_all_applied(&["a", "b"]);
-    cluster.propose(leader, &["c"]);
-    cluster.assert_all_applied(&["a", "b", "c"]);
+    leaders::restart_of_all_members_loses_nothing::<Setup>();
 }
 
 #[test]
@@ -35,13 +27,7 @@ fn an_unsynced_tail_is_lost_and_retransmitted() {
 
 #[test]
 fn scenario_114_completions_of_an_earlier_run_mean_nothing() {
-    let mut cluster = Cluster::with_voters(1);
-    cluster.wait_for_agreed_primary();
-    cluster.restart(1);
-    cluster.suspend_syncs(1);
-    cluster.feed_input(1, Input::Durable { upto: Lsn(0) });
-    cluster.advance_time(ms(5_000));
-    assert_eq!(cluster.primary(), None, "its own vote is not durable in this run");
+    leaders::completions_of_an_earlier_run_mean_nothing::<Setup>();
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! Snapshot transfer.
 
-use super::harness::{Cluster, ClusterHarness, is_state, ms};
+use super::harness::{Cluster, ClusterHarness, Setup, is_state, ms};
 use super::{append, entry, follower, snapshot};
 use crate::{ReplicationState, Role};
 use base::NodeId;
-use sim_kit::cluster::scenarios;
+use sim_kit::cluster::scenarios::leaders;
 
 /// A cluster of three members that keep only one delivered entry in memory. Member 3 has missed
 /// nine entries.
@@ -194,11 +194,7 @@ fn the_log_on_disk_is_compacted_after_a_checkpoint() {
 
 #[test]
 fn one_snapshot_is_enough_under_write_load() {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    let limits = &mut cluster.setup.limits;
-    (limits.recent_entries, limits.recent_bytes, limits.append_size_max) = (1, 1, 100);
-    (limits.inflight_max, limits.inflight_bytes_max) = (1, 100);
-    scenarios::catches_up_with_one_snapshot(cluster);
+    leaders::one_snapshot_is_enough::<Setup>();
 }
 
 #[test]

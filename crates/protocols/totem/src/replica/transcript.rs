@@ -4,34 +4,20 @@ use crate::message::{DataPacket, DataPacketKind, Message};
 use crate::packing::Reassembler;
 use crate::replica::message::{LinkMessage, LogSummary, OrderedMessage};
 use base::{NodeId, Zxid};
-use broadcast::{LogSlot, Record, SlotKind};
+use broadcast::{LogSlot, SlotKind};
 use sim_kit::cluster::quoted;
 use std::collections::BTreeSet;
 
-pub(crate) fn format_record(record: &Record) -> String {
-    match record {
-        Record::Register { name, value } => format!("{name} = {value}"),
-        Record::Slot(slot @ LogSlot { index, period, kind, .. }) => {
-            let held = match kind {
-                SlotKind::Item | SlotKind::Items => {
-                    let items = slot.entries().map(|(at, item)| format!("{at} {}", quoted(item)));
-                    items.collect::<Vec<_>>().join(", ")
-                }
-                SlotKind::Empty => "nothing".to_owned(),
-                SlotKind::Control => "configuration".to_owned(),
-            };
-            format!("entry {index} of epoch {period}: {held}")
+pub(crate) fn format_slot(slot: &LogSlot) -> String {
+    let held = match slot.kind {
+        SlotKind::Item | SlotKind::Items => {
+            let items = slot.entries().map(|(at, item)| format!("{at} {}", quoted(item)));
+            items.collect::<Vec<_>>().join(", ")
         }
-        Record::Cut { from } => format!("cut from entry {from} on"),
-        Record::Announced(base) => {
-            format!("with the state the log begins behind entry {} at {}", base.index, base.at)
-        }
-        Record::Base(base) => format!("the log begins behind entry {} at {}", base.index, base.at),
-        Record::Text { name, .. } => format!("text {name}"),
-        Record::Entry { .. } | Record::Truncate { .. } => {
-            panic!("Totem has slots")
-        }
-    }
+        SlotKind::Empty => "nothing".to_owned(),
+        SlotKind::Control => "configuration".to_owned(),
+    };
+    format!("entry {} of epoch {}: {held}", slot.index, slot.period)
 }
 
 /// Formats a message on a connection. `None` if transcripts omit it.

@@ -1,5 +1,10 @@
 //! Tests that several engines must pass in the same way. Each function panics if its test fails.
 
+mod codec;
+pub mod leaders;
+
+pub use codec::check_codec;
+
 use super::chaos::{self, RandomRun};
 use super::{Cluster, ClusterHarness, ClusterProtocol, ms, text_item};
 use base::{NodeId, Zxid};

@@ -2,7 +2,7 @@
 
 use super::ClusterProtocol;
 use base::{Lsn, Time, Zxid};
-use broadcast::{Output, ServingRole};
+use broadcast::{LogSlot, Output, Record, ServingRole};
 use bytes::Bytes;
 use replication::EngineMessage as _;
 use trace::Event;
@@ -98,6 +98,25 @@ impl Transcript {
             _ => return,
         };
         self.add_line(now, format!("{id} {words}"));
+    }
+}
+
+/// A record of an engine that keeps a [`replication::log::Log`], as text. `slot_text` describes an
+/// entry in the engine's words.
+///
+/// # Panics
+/// If it is a record of ZooKeeper's log.
+pub fn log_record_text(record: &Record, slot_text: fn(&LogSlot) -> String) -> String {
+    match record {
+        Record::Register { name, value } => format!("{name} = {value}"),
+        Record::Slot(slot) => slot_text(slot),
+        Record::Cut { from } => format!("cut from entry {from} on"),
+        Record::Announced(base) => {
+            format!("with the state the log begins behind entry {} at {}", base.index, base.at)
+        }
+        Record::Base(base) => format!("the log begins behind entry {} at {}", base.index, base.at),
+        Record::Text { name, .. } => format!("text {name}"),
+        Record::Entry { .. } | Record::Truncate { .. } => panic!("the log has slots"),
     }
 }
 

@@ -2,32 +2,18 @@
 
 use crate::frames::Message;
 use crate::log::{Entry, EntryPayload};
-use broadcast::{LogSlot, Record, SlotKind};
+use broadcast::{LogSlot, SlotKind};
 use replication::ReadIndexMessage;
 use sim_kit::cluster::quoted;
 
-pub(super) fn recorded(record: &Record) -> String {
-    match record {
-        Record::Register { name, value } => format!("{name} = {value}"),
-        Record::Slot(LogSlot { index, period, at, kind, body }) => {
-            let held = match kind {
-                SlotKind::Item => format!("{at} {}", quoted(body)),
-                SlotKind::Items => panic!("Raft has an entry for each item"),
-                SlotKind::Empty => "no-op".to_owned(),
-                SlotKind::Control => "configuration".to_owned(),
-            };
-            format!("entry {index} of term {period}: {held}")
-        }
-        Record::Cut { from } => format!("cut from entry {from} on"),
-        Record::Announced(base) => {
-            format!("with the state the log begins behind entry {} at {}", base.index, base.at)
-        }
-        Record::Base(base) => format!("the log begins behind entry {} at {}", base.index, base.at),
-        Record::Text { name, .. } => format!("text {name}"),
-        Record::Entry { .. } | Record::Truncate { .. } => {
-            panic!("Raft has slots")
-        }
-    }
+pub(super) fn slot_text(LogSlot { index, period, at, kind, body }: &LogSlot) -> String {
+    let held = match kind {
+        SlotKind::Item => format!("{at} {}", quoted(body)),
+        SlotKind::Items => panic!("Raft has an entry for each item"),
+        SlotKind::Empty => "no-op".to_owned(),
+        SlotKind::Control => "configuration".to_owned(),
+    };
+    format!("entry {index} of term {period}: {held}")
 }
 
 /// The transcript line of a message; `None` if it is omitted.

@@ -167,6 +167,6 @@ impl ClusterProtocol for Setup {
     }
 
     fn record_text(record: &Record) -> String {
-        crate::replica::transcript::format_record(record)
+        sim_kit::cluster::log_record_text(record, crate::replica::transcript::format_slot)
     }
 }
