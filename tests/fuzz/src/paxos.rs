@@ -71,6 +71,8 @@ impl PaxosHost {
     fn step(&mut self, what: u8, body: &[u8]) {
         let peer = usize::from(what & 1);
         match what >> 1 & 7 {
+            // Control frames have their own target, and one of them rightly stops the member.
+            0..6 if body.first().is_some_and(|kind| *kind >= FIRST_CONTROL_KIND) => {}
             0..3 => {
                 let link = self.asks[peer].unwrap_or_else(|| self.accept_peer(peer));
                 self.receive_frame(link, |out| out.extend_from_slice(body));
@@ -113,6 +115,9 @@ impl PaxosHost {
     }
 
     fn greet(&mut self, link: LinkId, peer: usize, is_first: bool) {
+        let mut introduction = Vec::new();
+        replication::put_anonymous_introduction(NodeId(peer as u64 + 2), &mut introduction);
+        self.feed_engine(Input::Received { link, bytes: introduction.into() });
         self.receive_frame(link, |out| {
             out.extend_from_slice(if is_first { b"\x01QPAX\x01\0" } else { b"\x02\x01\0" });
             put_words(out, &[7, 0, peer as u64 + 2]);
@@ -175,3 +180,5 @@ impl PaxosHost {
         }
     }
 }
+
+const FIRST_CONTROL_KIND: u8 = 0xf0;

@@ -280,9 +280,8 @@ impl Paxos {
         let backs = |node: NodeId| backers.contains_key(&node);
         let state = &self.core;
         // A member that has lost its disk takes no part in elections, but it does follow a leader.
-        let is_lost = |node| {
-            state.links.link_to(node).and_then(|link| state.links.peer_votes(link)) == Some(false)
-        };
+        let is_lost =
+            |node| state.links.link_to(node).is_some_and(|link| !state.links.peer_may_vote(link));
         let accepts = |node: NodeId| backs(node) || is_lost(node) && state.counts_lost_members();
         if !members.is_promise_quorum(backs) || !members.is_accept_quorum(accepts) {
             self.core.connectivity.supported_since = None;

@@ -224,9 +224,7 @@ impl Paxos {
                 self.heartbeat_received(link, (chosen, round), beat, out);
             }
             Message::Led { round, .. } => self.heartbeat_response_received(from, round, now),
-            Message::Follow { upto, votes, .. } => {
-                self.follow_received(from, (upto, votes), now, out)?
-            }
+            Message::Follow { upto, .. } => self.follow_received(from, upto, now, out)?,
             Message::Accept { chosen, run } => self.accept_received((chosen, run), out)?,
             Message::Accepted { upto, .. } => self.accepted_received(from, upto, now, out)?,
             Message::Chosen { chosen, .. } => self.mark_chosen_upto(chosen, out),

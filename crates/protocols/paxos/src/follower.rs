@@ -160,7 +160,9 @@ impl Paxos {
     /// the current leader itself proposed.
     pub(crate) fn advance_follower(&mut self, out: &mut Vec<Output>) {
         let state = &mut self.core;
-        let Some((_, link)) = state.service.leader() else { return };
+        if state.service.leader().is_none() {
+            return;
+        }
         if state.snapshot_fetcher.is_active() || state.service.primary_link().is_some() {
             return;
         }
@@ -172,11 +174,9 @@ impl Paxos {
             state.promise_lsn,
             out,
         );
-        // Wait for readmission, because operators assume that a serving member also votes. Do not
-        // wait if the leader runs an older release, which never readmits a member.
-        let is_admitted = state.may_vote() || state.links.peer_votes(link).is_none();
+        // Wait for readmission, because operators assume that a serving member also votes.
         if is_caught_up
-            && is_admitted
+            && state.may_vote()
             && state.is_reconfiguration_complete()
             && place.origin == Some(state.promised)
         {

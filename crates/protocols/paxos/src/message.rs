@@ -71,7 +71,8 @@ pub(crate) enum Message {
     /// renews the lease if there is one.
     Led { ballot: Ballot, round: u64 },
     /// From a member that starts to follow on this connection: its log matches the leader's and is
-    /// durable up to `upto`. `votes` is false if it has lost its disk.
+    /// durable up to `upto`. `votes` is false if it has lost its disk, which tells a checker that
+    /// the message claims nothing. The leader learns of the loss from the member's introduction.
     Follow { ballot: Ballot, upto: u64, votes: bool },
     /// From the leader: phase 2 for a run of slots, and the last chosen slot.
     Accept { chosen: u64, run: VoteRun },

@@ -129,14 +129,14 @@ impl Raft {
             return; // its later term would depose a healthy leader
         }
         if request.pre {
-            let grants = request.term > self.core.term && self.would_vote(from, link, request);
+            let grants = request.term > self.core.term && self.would_vote(from, request);
             let term = if grants { request.term } else { self.core.term };
             let message = Message::VoteResponse { term, pre: true, granted: grants };
             let after = self.core.hard_state_lsn;
             return self.core.links.send(link, &message, after, out);
         }
         if request.term > self.core.term {
-            if self.would_vote(from, link, request) {
+            if self.would_vote(from, request) {
                 self.become_follower_in_term(request.term, now, out);
             } else {
                 self.follow_refused_term(request.term, now, out);
@@ -146,8 +146,7 @@ impl Raft {
             Some(vote) => vote == from,
             None => self.is_leaderless(),
         };
-        let grants =
-            request.term == self.core.term && is_free && self.would_vote(from, link, request);
+        let grants = request.term == self.core.term && is_free && self.would_vote(from, request);
         if grants {
             self.core.vote_for(from, out);
             self.core.reset_election_timer(now);
@@ -179,18 +178,16 @@ impl Raft {
     }
 
     /// Whether this member could vote for a candidate with this log.
-    fn would_vote(&self, from: NodeId, link: LinkId, request: &VoteRequest) -> bool {
+    fn would_vote(&self, from: NodeId, request: &VoteRequest) -> bool {
         let (state, log) = (&self.core, &self.core.log);
         // A candidate with an empty log has only the configuration that its host gave it, so it
         // could bootstrap a separate ensemble. Vote for such a candidate only if it is a voter in
         // this member's configuration.
         let founds = request.last_index == 0 && !log.configuration().1.is_voter(from);
-        // A member that has lost its disk may still vote, if the candidate knows about the loss.
-        // Such a candidate counts the vote only where that is safe.
-        let is_known = !state.links.admission.is_empty() && state.links.peer_votes(link).is_some();
-        (state.votes || is_known)
-            && !founds
-            && log.is_up_to_date(request.last_term, request.last_index)
+        // A member that has lost its disk may still vote, because the candidate knows about the
+        // loss, and counts the vote only where that is safe.
+        let has_ensemble = !state.links.admission.is_empty();
+        has_ensemble && !founds && log.is_up_to_date(request.last_term, request.last_index)
     }
 
     /// Whether this member refuses to elect another leader, because it leads or has had recent
@@ -227,8 +224,7 @@ impl Raft {
             (true, false) | (false, _) => term == self.core.term,
         };
         if pre == is_pre && is_current {
-            let counts =
-                self.core.links.peer_votes(link) != Some(false) || self.core.is_one_of_two_voters();
+            let counts = self.core.links.peer_may_vote(link) || self.core.is_one_of_two_voters();
             candidate.votes.insert(from, granted && counts);
         }
     }

@@ -201,10 +201,8 @@ impl Raft {
             out,
         );
         // Operators assume that a member that serves clients also votes. A member that has lost its
-        // disk therefore does not serve until it is readmitted. It does not wait if the leader runs
-        // an older release, because such a leader never readmits members.
-        let is_admitted = state.votes || state.links.peer_votes(link).is_none();
-        if is_caught_up && is_admitted && state.log.term(position.0) == Some(state.term) {
+        // disk therefore does not serve until it is readmitted.
+        if is_caught_up && state.votes && state.log.term(position.0) == Some(state.term) {
             state.service.become_replica(state.term, out);
         }
     }
@@ -249,7 +247,7 @@ fn append_entry(
     let (term, at) = (state.log.last_term(), state.log.last_at());
     let follows = match entry.payload {
         EntryPayload::Item(_) => entry.at > at,
-        EntryPayload::Items(_) => false, // never written, as older releases cannot read them
+        EntryPayload::Items(_) => false, // Raft has an entry for each item
         EntryPayload::NoOp | EntryPayload::Configuration(_) => entry.at == at,
     };
     if !follows || entry.term < term || entry.term > state.term {

@@ -189,13 +189,8 @@ impl AdmissionState {
         std::mem::take(&mut self.is_origin_new).then(|| self.origin.clone())
     }
 
-    /// Whether members that send no introduction are accepted.
-    pub(crate) fn accepts_old_releases(&self) -> bool {
-        self.identity.stage != IdentityStage::Confirmed
-    }
-
-    /// Whether this member's data was written by a release without introductions. Other members may
-    /// still run that release.
+    /// Whether this member's data was written without an identity, and the members have not agreed
+    /// on one yet.
     pub(crate) fn is_upgrading(&self) -> bool {
         self.identity.stage == IdentityStage::Tentative && self.disk_token.is_some()
     }
@@ -318,43 +313,30 @@ impl AdmissionState {
         Ok(())
     }
 
-    /// Handles the greeting of a peer whose release has no introductions.
-    ///
-    /// # Errors
-    /// If the two members do not belong to the same ensemble.
-    pub(crate) fn handle_old_release_greeting(
+    /// The refusal of a peer that has sent no introduction. Such a peer may have the only copy of
+    /// an ensemble's data, so this member founds no new ensemble while the peer keeps calling, and
+    /// stops if it has already founded one without the peer.
+    pub(crate) fn refuse_unintroduced_peer(
         &mut self,
-        (from, is_dialled): (NodeId, bool),
+        from: NodeId,
         has_data: bool,
         now: Time,
         effects: &mut AdmissionOutputs<'_>,
-    ) -> Result<(), Refusal> {
+    ) -> Refusal {
+        self.postpone_founding_for(from, now);
         if has_data
             && self.identity.stage == IdentityStage::Confirmed
             && let Some(conflict) = self.record_history_conflict(from, effects)
         {
-            return Err(conflict);
+            return conflict;
         }
-        match self.identity.stage {
-            IdentityStage::Tentative => Ok(()),
-            IdentityStage::Confirmed => Err(RefusalReason::IncompatibleRelease.with_text(format!(
-                "member {} runs an older release, and ensemble {:016x} accepts none: it belongs \
-                 to another ensemble, or must be upgraded",
-                from.0,
-                self.identity.number()
-            ))),
-            IdentityStage::Empty => {
-                if has_data || !is_dialled {
-                    self.join_ensemble(from, is_dialled, now, effects)?;
-                }
-                let tokens = self.identity.tokens.clone();
-                self.store_identity(
-                    EnsembleIdentity { stage: IdentityStage::Tentative, tokens },
-                    effects,
-                );
-                Ok(())
-            }
-        }
+        // A member of 1.2 without a confirmed identity omits its introduction once after an attempt
+        // that got no response. It sends one again after this refusal.
+        RefusalReason::IncompatibleRelease.with_text(format!(
+            "member {} has sent no introduction; if this repeats, it runs a release before 1.2: \
+             {UPGRADE_ADVICE}",
+            from.0
+        ))
     }
 
     /// Whether this empty member trusts that an inbound connection is from the server listed in its
@@ -380,10 +362,7 @@ impl AdmissionState {
         effects: &mut AdmissionOutputs<'_>,
     ) -> Result<(), Refusal> {
         if !is_listed {
-            if self.initial.is_member(from) {
-                self.bootstrap.founds_at =
-                    self.bootstrap.founds_at.map(|_| now + self.bootstrap.grace);
-            }
+            self.postpone_founding_for(from, now);
             return Err(RefusalReason::NotReached.with_text(format!(
                 "member {} is empty, and joins only an ensemble that it reaches by its own server \
                  lines; it has not reached member {} yet",
@@ -481,6 +460,10 @@ impl AdmissionState {
 fn emit_notice(notice: OperatorNotice, out: &mut Vec<Output>) {
     crate::emit(trace::EnsembleEvent::Notice(notice), out);
 }
+
+/// What an operator can do about a member whose release is too old to work with this one.
+pub const UPGRADE_ADVICE: &str =
+    "upgrade through 1.2, or stop all members and upgrade them together";
 
 /// How many election timeouts a quorum of empty members waits for the other voters.
 const GRACE_TIMEOUTS: u32 = 2;

@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 pub(crate) enum IdentityStage {
     /// The member belongs to no ensemble yet. Its only token is that of its own disk.
     Empty = 0,
-    /// The member has data, and some member may still run a release without identities.
+    /// The member has data, which was written without an identity.
     Tentative = 1,
     /// The member accepts only members of the same ensemble, and empty ones.
     Confirmed = 2,

@@ -1,9 +1,8 @@
 //! Control frames, by which members decide whether they belong together and which of them may vote.
 //!
-//! These frames are the same for all engines, and their kind bytes start at `0xf0`. Releases that
-//! predate these frames close the connection when one arrives.
+//! These frames are the same for all engines, and their kind bytes start at `0xf0`.
 
-use crate::admission::{FoldedRecords, MemberRecords, MissingInitialVoters};
+use crate::admission::{AdmissionState, FoldedRecords, MemberRecords, MissingInitialVoters};
 use crate::configuration::Configuration;
 use crate::frames::{
     self, HEADER, put_bytes, put_frame, put_words, read_bytes, read_flags, read_u16, read_words,
@@ -25,8 +24,7 @@ pub(crate) enum ControlFrame {
     Note(AdmissionMessage),
 }
 
-/// Messages between engines that are sent as control frames. They are kept out of the engine's own
-/// protocol so that older releases can still decode that protocol.
+/// Messages between engines that are the same for all of them, and are sent as control frames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AdmissionMessage {
     /// From the leader to a *lost* member (one that may have forgotten its acknowledgements): the
@@ -264,6 +262,14 @@ fn put_count(out: &mut Vec<u8>, count: usize) {
 fn read_truncated_text(body: &mut &[u8]) -> Result<String, &'static str> {
     let text = std::str::from_utf8(read_bytes(body)?).map_err(|_| "a text is not UTF-8")?;
     Ok(text.chars().take(TEXT_CHARS_MAX).collect())
+}
+
+/// For tests and fuzzers that act as a member: appends the introduction of a voter whose host
+/// stores no identity.
+pub fn put_anonymous_introduction(from: NodeId, out: &mut Vec<u8>) {
+    let admission = AdmissionState::anonymous(from, &Configuration::default(), false);
+    let (introduction, _) = admission.introduction_for(from);
+    ControlFrame::Introduction(Box::new(introduction)).put(out);
 }
 
 /// For fuzzers: decodes `body` as a greeting or a control frame, and checks that encoding and

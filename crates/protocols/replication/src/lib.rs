@@ -40,13 +40,13 @@ pub mod view;
 mod window;
 
 pub use admission::{
-    AdmissionState, ConfigFileSummary, LOST, founding_registers, member_registers,
+    AdmissionState, ConfigFileSummary, LOST, UPGRADE_ADVICE, founding_registers, member_registers,
 };
 pub use base_candidates::CompactionPoints;
 pub use broadcast::{MembershipStatus, SettingDifference};
 pub use configuration::{Configuration, ConfigurationError, MEMBERS_MAX};
 pub use corrupt::{CorruptLogError, halt_diverged};
-pub use introduction::{AdmissionMessage, fuzz_control_frame};
+pub use introduction::{AdmissionMessage, fuzz_control_frame, put_anonymous_introduction};
 pub use journal_cursor::{ImportedStateId, JournalSequencer};
 pub use leader_search::LeaderSearchTimer;
 pub use leadership_transfer::LeadershipTransfer;

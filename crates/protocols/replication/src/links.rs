@@ -4,7 +4,7 @@
 //! A pair of members therefore has two connections and needs no tie-breaking rule. A connection
 //! starts with introductions, `Hello` and `Welcome`. It is closed, with a reason in the trace, if
 //! the peer belongs to another ensemble, uses another protocol version, is not the expected member,
-//! or sends a malformed frame.
+//! or sends no introduction or a malformed frame.
 
 mod admission_state;
 mod greeting;
@@ -105,13 +105,9 @@ struct PeerLink {
     outgoing: Vec<u8>,
     /// The journal record that must be durable before `outgoing` is sent.
     gate: Lsn,
-    /// The other side's latest introduction; older releases send none.
+    /// The other side's latest introduction. A connection that is ready always has one.
     peer: Option<Box<MemberIntroduction>>,
-    /// Whether this member has introduced itself.
-    has_introduced: bool,
-    /// Whether a control frame has arrived.
-    is_answered: bool,
-    /// When this connection was marked for replacement by a new one that starts with introductions.
+    /// When this connection was found to lead to a process that no longer runs.
     retired: Option<Time>,
 }
 
@@ -161,10 +157,6 @@ pub struct PeerLinks {
     unconfirmed: BTreeSet<NodeId>,
     /// This member's admission state.
     pub admission: AdmissionState,
-    /// Members whose last greeting came without an introduction.
-    legacy_callers: BTreeSet<NodeId>,
-    /// Members that may run an older release. The next connection to them omits the introduction.
-    old_releases: BTreeSet<NodeId>,
     limits: LinkLimits,
     links: BTreeMap<LinkId, PeerLink>,
     /// For each other member, the connection that this member dialled to it, ready or not. A member
@@ -193,8 +185,7 @@ impl PeerLinks {
         limits: LinkLimits,
         admission: AdmissionState,
     ) -> PeerLinks {
-        let (addresses, legacy_callers, old_releases, links, dialled, redial_at) =
-            Default::default();
+        let (addresses, links, dialled, redial_at) = Default::default();
         let (history, last_link_id, has_unsent) = (0, 0, false);
         PeerLinks {
             dial_at: Some(Time::ZERO),
@@ -206,8 +197,6 @@ impl PeerLinks {
             history,
             addresses,
             admission,
-            legacy_callers,
-            old_releases,
             limits,
             links,
             dialled,
@@ -317,7 +306,6 @@ impl PeerLinks {
         if is_dialled {
             self.dialled.remove(&node);
             self.dial_at = Some(Time::ZERO);
-            self.handle_dialled_link_end(node, &link);
             let retry = self.limits.connect_retry;
             self.redial_at.insert(node, now + retry + random_below(rng, retry));
         }

@@ -125,8 +125,7 @@ impl Leader {
         if let Some(peer) = self.peers.get(&node) {
             return peer.votes;
         }
-        let Some(link) = state.links.any_link_to(node) else { return false };
-        state.links.peer_votes(link) != Some(false)
+        state.links.is_able_to_vote(node)
     }
 
     pub(super) fn put_reconfiguration(

@@ -28,11 +28,10 @@ pub(super) struct ReadmissionProgress {
 }
 
 impl Leader {
-    /// Records for each connected member whether, by its own report, it may vote. Members on older
-    /// releases report this in their `Follow` message instead.
+    /// Records for each connected member whether, by its own report, it may vote.
     pub(super) fn refresh_voting_rights(&mut self, state: &CommonMemberState) {
         for (node, progress) in &mut self.peers {
-            let reported = state.links.link_to(*node).and_then(|link| state.links.peer_votes(link));
+            let reported = state.links.link_to(*node).map(|link| state.links.peer_may_vote(link));
             if let Some(votes) = reported.filter(|votes| *votes != progress.votes) {
                 progress.votes = votes;
                 progress.readmission = None;
@@ -57,7 +56,7 @@ impl Leader {
         let mut begins = false;
         self.reviews_votes = false;
         for (node, progress) in &mut self.peers {
-            let is_lost = |link: &_| state.links.peer_votes(*link) == Some(false);
+            let is_lost = |link: &_| !state.links.peer_may_vote(*link);
             let Some(link) = state.links.link_to(*node).filter(is_lost) else { continue };
             begins |= progress.readmission.is_none();
             let step = progress.readmission.get_or_insert(next);

@@ -155,7 +155,7 @@ impl Paxos {
     pub(crate) fn follow_received(
         &mut self,
         from: NodeId,
-        (upto, votes): (u64, bool),
+        upto: u64,
         now: Time,
         out: &mut Vec<Output>,
     ) -> ResponseHandlerResult {
@@ -168,10 +168,8 @@ impl Paxos {
             ));
         }
         leader.is_chosen_current = false;
-        let links = &self.core.links;
-        let votes = links.link_to(from).and_then(|link| links.peer_votes(link)).unwrap_or(votes);
         progress.matched = upto;
-        progress.votes = votes;
+        progress.votes = self.core.links.is_able_to_vote(from);
         progress.last_contact = now;
         progress.commit_sent = 0;
         progress.restores_from.take_if(|slot| *slot > upto);

@@ -23,7 +23,7 @@ impl Leader {
     pub(super) fn refresh_voting_rights(&mut self, state: &CommonMemberState) {
         for (node, progress) in &mut self.peers {
             if let Some(link) = state.links.link_to(*node) {
-                progress.votes = state.links.peer_votes(link) != Some(false);
+                progress.votes = state.links.peer_may_vote(link);
             }
         }
     }

@@ -391,21 +391,67 @@ fn a_delayed_greeting_does_not_close_the_connection_that_has_replaced_it() {
     );
 }
 
-/// A candidate of this release knows when to disregard a lost member's vote. A candidate of an
-/// older release does not, so it must not get that vote.
 #[test]
-fn a_lost_member_gives_no_vote_to_a_candidate_of_an_older_release() {
-    for is_lost in [false, true] {
-        let state = PersistedState { is_lost, ..PersistedState::default() };
-        let mut raft = recover(&[1, 2, 3], state).expect("an empty disk is good");
-        let (from, link, mut out) = (NodeId(2), LinkId::accepted(1), Vec::new());
-        raft.handle(Time::ZERO, Input::LinkUp { link, channel: PEERS }, &mut out);
-        raft.handle(Time::ZERO, Input::Received { link, bytes: hello_from_2() }, &mut out);
+fn a_member_that_belongs_to_no_ensemble_gives_no_vote() {
+    for stores_identity in [false, true] {
+        let mut cluster = prepared(&[1, 2, 3]);
+        cluster.setup.stores_identity = stores_identity;
+        cluster.start(1);
+        let raft = &mut cluster.node_mut(1).engine;
+        let (from, link) = (NodeId(2), LinkId::accepted(1));
         let request =
             VoteRequest { term: 2, last_index: 5, last_term: 1, pre: false, transfer: true };
-        raft.handle_vote_request(from, link, &request, Time::ZERO, &mut out);
-        assert_eq!(raft.core.vote, (!is_lost).then_some(from), "is_lost: {is_lost}");
+        raft.handle_vote_request(from, link, &request, Time::ZERO, &mut Vec::new());
+        assert_eq!(raft.core.vote, (!stores_identity).then_some(from));
     }
+}
+
+/// Member 3 has data, and calls as a release without introductions does. It cannot be dialled,
+/// because it would close the connection at the introduction.
+fn call_without_introduction(cluster: &mut Cluster, to: u64) {
+    (1..=2).for_each(|id| cluster.net.refuse_dials(id, 3));
+    let link = cluster.dial_without_greeting(3, to);
+    let greeting = HandshakeGreeting { history: 1, ..Cluster::greeting(3, Some(to)) };
+    cluster.send_bytes(3, link, Cluster::greeting_frame(greeting));
+    assert_eq!(cluster.take_received(3, link), None, "the connection is closed");
+}
+
+#[test]
+fn empty_members_found_nothing_while_a_voter_calls_without_an_introduction() {
+    let mut cluster = prepared(&[1, 2, 3]);
+    (1..=2).for_each(|id| cluster.start(id));
+    for _ in 0..50 {
+        (1..=2).for_each(|id| call_without_introduction(&mut cluster, id));
+        cluster.advance_time(ms(200));
+    }
+    for id in 1..=2 {
+        assert_eq!(identity(&cluster, id), None);
+        assert!(cluster.has_refusal(id, RefusalReason::IncompatibleRelease));
+    }
+}
+
+#[test]
+fn founders_stop_if_the_missing_voter_calls_with_data_and_without_an_introduction() {
+    let mut cluster = prepared(&[1, 2, 3]);
+    (1..=2).for_each(|id| cluster.start(id));
+    cluster.wait_for_agreed_primary();
+    call_without_introduction(&mut cluster, 1);
+    cluster.advance_time(ms(10_000));
+    assert_eq!(cluster.primary(), None);
+    assert!((1..=2).all(|id| cluster.has_refusal(id, RefusalReason::TwoHistories)));
+}
+
+#[test]
+fn data_without_an_identity_gets_one_when_all_members_are_upgraded_together() {
+    let mut cluster = Cluster::led_by_1(3);
+    cluster.propose(1, &["a"]);
+    (1..=3).for_each(|id| cluster.crash(id));
+    cluster.setup.stores_identity = true;
+    (1..=3).for_each(|id| cluster.start(id));
+    cluster.advance_time(ms(3_000));
+    cluster.assert_all_applied(&["a"]);
+    let first = identity(&cluster, 1).expect("all members have met");
+    assert!((1..=3).all(|id| identity(&cluster, id) == Some(first) && votes(&cluster, id)));
 }
 
 #[test]

@@ -14,6 +14,11 @@ fn incompatible_peers_are_refused() {
 }
 
 #[test]
+fn a_peer_is_refused_until_it_introduces_itself() {
+    scenarios::refuses_peer_until_it_introduces_itself::<Setup>();
+}
+
+#[test]
 fn bytes_that_cannot_be_read_close_one_connection_only() {
     scenarios::closes_on_unreadable_bytes::<Setup>(&Message::TimeoutNow { term: 1 });
 }

@@ -78,11 +78,10 @@ impl AdmissionState {
     }
 
     /// The next configuration in the transition from `members` to the member list in the files, if
-    /// that configuration can be proposed now. `peers` holds the introductions of all connected
-    /// members, with `None` for members that run an older release.
+    /// that configuration can be proposed now.
     pub(crate) fn next_configuration(
         &mut self,
-        peers: &BTreeMap<NodeId, Option<&MemberIntroduction>>,
+        peers: &PeerIntroductions<'_>,
         members: &Configuration,
         is_synced: impl Fn(NodeId) -> bool,
         out: &mut Vec<Output>,
@@ -108,7 +107,7 @@ impl AdmissionState {
     fn step_toward_file(
         &self,
         file: &Configuration,
-        peers: &BTreeMap<NodeId, Option<&MemberIntroduction>>,
+        peers: &PeerIntroductions<'_>,
         members: &Configuration,
         is_synced: impl Fn(NodeId) -> bool,
     ) -> Result<Configuration, String> {
@@ -151,15 +150,14 @@ impl AdmissionState {
 /// The connected voters whose files are not known to list the same members as `file`.
 fn voters_with_other_files(
     file: &Configuration,
-    peers: &BTreeMap<NodeId, Option<&MemberIntroduction>>,
+    peers: &PeerIntroductions<'_>,
     members: &Configuration,
 ) -> BTreeSet<NodeId> {
     let roles = VotersAndLearners::of(file);
     let mut voters = BTreeSet::new();
     for node in members.voters() {
         let Some(introduction) = peers.get(&node) else { continue };
-        let listed = introduction.and_then(|introduction| introduction.file.as_ref());
-        if listed != Some(&roles) {
+        if introduction.file.as_ref() != Some(&roles) {
             voters.insert(node);
         }
     }

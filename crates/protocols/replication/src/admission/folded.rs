@@ -1,9 +1,9 @@
-//! The form in which 1.0 stores and sends what it knows about other members.
+//! The compact form in which members store and send what they know about other members.
 //!
 //! That form *folds* ids: a voter is the bit `id % 64` of a set, and a generation has the index
-//! `id % 24` in a table. Members still write it, for peers that run 1.0 and for a rollback. If any
-//! id is 24 or more, they also write the ids in full. No decision is made on folded ids: they are
-//! unfolded where they are read, with the help of the server lines.
+//! `id % 24` in a table. It is the only form as long as all ids are below 24, and in data of 1.0.
+//! If any id is 24 or more, members also write the ids in full. No decision is made on folded ids:
+//! they are unfolded where they are read, with the help of the server lines.
 
 use super::founding::MissingInitialVoters;
 use super::generations::{GenerationTable, count_of, has_tag_of, tag_in};

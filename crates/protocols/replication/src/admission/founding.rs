@@ -144,6 +144,14 @@ impl AdmissionState {
         self.vote == VoteState::Empty && self.initial.is_voter(self.me)
     }
 
+    /// Restarts the wait for the remaining voters, because a listed member that may have data has
+    /// called.
+    pub(super) fn postpone_founding_for(&mut self, caller: NodeId, now: Time) {
+        if self.initial.is_member(caller) && self.bootstrap.founds_at.is_some() {
+            self.bootstrap.founds_at = Some(now + self.bootstrap.grace);
+        }
+    }
+
     pub(super) fn found_ensemble(
         &mut self,
         peers: &PeerIntroductions<'_>,

@@ -44,18 +44,16 @@ impl PeerLinks {
         self.resend_introduction(out);
     }
 
-    /// Whether the peer reports that it may vote; `None` for older releases, which do not report
-    /// it.
+    /// Whether the peer on this ready connection reports that it may vote.
     #[must_use]
-    pub fn peer_votes(&self, id: LinkId) -> Option<bool> {
-        let peer = self.links.get(&id)?.peer.as_ref()?;
-        Some(peer.may_vote())
+    pub fn peer_may_vote(&self, id: LinkId) -> bool {
+        self.introduction_on(id).is_some_and(MemberIntroduction::may_vote)
     }
 
-    /// Whether `node` is connected, and does not report that it may not vote.
+    /// Whether `node` is connected, and reports that it may vote.
     #[must_use]
     pub fn is_able_to_vote(&self, node: NodeId) -> bool {
-        self.any_link_to(node).is_some_and(|link| self.peer_votes(link) != Some(false))
+        self.any_link_to(node).is_some_and(|link| self.peer_may_vote(link))
     }
 
     /// The connected servers that run with this ensemble's identity, but are not among `members`.
@@ -69,14 +67,12 @@ impl PeerLinks {
     /// The write quorum in a connected member's configuration file; 0 for a majority.
     #[must_use]
     pub fn peer_write_quorum(&self, node: NodeId) -> Option<u16> {
-        Some(self.links.get(&self.any_link_to(node)?)?.peer.as_ref()?.write_quorum)
+        Some(self.introduction_on(self.any_link_to(node)?)?.write_quorum)
     }
 
-    /// Sends a note, unless the other member runs an older release.
+    /// Sends a note on a ready connection.
     pub fn send_note(&mut self, id: LinkId, note: AdmissionMessage, out: &mut Vec<Output>) {
-        if self.peer_votes(id).is_some() {
-            self.send_control_frame(id, &ControlFrame::Note(note), Lsn::ZERO, out);
-        }
+        self.send_control_frame(id, &ControlFrame::Note(note), Lsn::ZERO, out);
     }
 
     /// Lets this member vote again, once everything it has written so far is durable.
@@ -106,8 +102,12 @@ impl PeerLinks {
     ) -> Option<Configuration> {
         self.admission.members_in_file(members)?;
         let ready = self.links.values().filter(|link| link.stage == LinkStage::Ready);
-        let peers = ready.filter_map(|link| Some((link.node?, link.peer.as_deref()))).collect();
+        let peers = ready.filter_map(|link| Some((link.node?, link.peer.as_deref()?))).collect();
         self.admission.next_configuration(&peers, members, is_synced, out)
+    }
+
+    pub(super) fn introduction_on(&self, id: LinkId) -> Option<&MemberIntroduction> {
+        self.links.get(&id)?.peer.as_deref()
     }
 
     pub(super) fn introductions(&self) -> PeerIntroductions<'_> {
@@ -118,8 +118,9 @@ impl PeerLinks {
     /// carried the old one.
     pub(super) fn resend_introduction(&mut self, out: &mut Vec<Output>) {
         if self.admission.take_changed() {
-            let introduced = self.links.iter().filter(|(_, link)| link.has_introduced);
-            let links: Vec<_> = introduced.filter_map(|(id, l)| Some((*id, l.node?))).collect();
+            // An accepted connection has no node until this member has responded to its greeting.
+            let open = self.links.iter().filter(|(_, link)| link.stage != LinkStage::Dialling);
+            let links: Vec<_> = open.filter_map(|(id, l)| Some((*id, l.node?))).collect();
             links.into_iter().for_each(|(id, node)| self.send_introduction(id, node, out));
         }
     }

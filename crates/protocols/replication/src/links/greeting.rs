@@ -1,9 +1,5 @@
 //! The handshake: members exchange introductions and greetings, and disconnect if they are
 //! incompatible.
-//!
-//! An older release that does not know introductions closes the connection when it receives one.
-//! This member then omits the introduction in its next attempt, provided that it still accepts
-//! older releases.
 
 mod frame;
 
@@ -13,7 +9,7 @@ use super::{EngineMessage, LinkReadOutcome, LinkStage, PeerLink, PeerLinks};
 use crate::admission::{AdmissionOutputs, is_same_disk};
 use crate::frames::HEADER;
 use crate::identity;
-use crate::introduction::{CONTROL_SIZE_MAX, ControlFrame};
+use crate::introduction::{CONTROL_SIZE_MAX, ControlFrame, MemberIntroduction};
 use base::{Lsn, NodeId, Time};
 use broadcast::{LinkId, Output};
 use bytes::Bytes;
@@ -39,9 +35,7 @@ impl PeerLinks {
         *stage = LinkStage::Greeting;
         *since = now;
         let to = *to;
-        if !(self.old_releases.remove(&to) && self.admission.accepts_old_releases()) {
-            self.send_introduction(id, to, out);
-        }
+        self.send_introduction(id, to, out);
         self.send_greeting::<M>(id, Some(to), out);
     }
 
@@ -66,18 +60,6 @@ impl PeerLinks {
             after,
             out,
         );
-        self.links.entry(id).and_modify(|link| link.has_introduced = true);
-    }
-
-    /// Handles the end of a dialled connection. If this member's introduction got no response, the
-    /// peer may run an older release.
-    pub(super) fn handle_dialled_link_end(&mut self, node: NodeId, link: &PeerLink) {
-        let is_unanswered =
-            link.stage == LinkStage::Greeting && link.has_introduced && !link.is_answered;
-        let may_be_old = self.admission.is_upgrading() || self.legacy_callers.contains(&node);
-        if is_unanswered && may_be_old {
-            self.old_releases.insert(node);
-        }
     }
 
     /// Handles a control frame; `None` if it does not concern the engine.
@@ -93,7 +75,6 @@ impl PeerLinks {
             Err(error) => return Some(LinkReadOutcome::unreadable(error)),
         };
         let link = self.links.get_mut(&id)?;
-        link.is_answered = true;
         let node = link.node.filter(|_| link.stage == LinkStage::Ready);
         match (control, node) {
             (ControlFrame::Refusal(Refusal { reason, text }), _) => {
@@ -107,21 +88,17 @@ impl PeerLinks {
                 link.peer = Some(peer);
                 None
             }
-            (ControlFrame::Introduction(peer), Some(node)) if link.peer.is_some() => {
-                link.peer = Some(peer);
-                let admitted = self.check_admission(id, node, true, now, effects);
+            (ControlFrame::Introduction(peer), Some(node)) => {
+                link.peer = Some(peer.clone());
+                let admitted = self.check_admission(id, node, &peer, now, effects);
                 self.resend_introduction(effects.out);
                 Some(admitted.map_or_else(
-                    |refusal| self.send_refusal(id, node, refusal, effects.out),
+                    |refusal| LinkReadOutcome::Bad(self.refuse(id, node, refusal, effects.out)),
                     |()| LinkReadOutcome::Changed,
                 ))
             }
-            (ControlFrame::Note(note), Some(_)) if link.peer.is_some() => {
-                Some(LinkReadOutcome::Note(note))
-            }
-            (ControlFrame::Introduction(_) | ControlFrame::Note(_), _) => {
-                Some(LinkReadOutcome::missing_greeting())
-            }
+            (ControlFrame::Note(note), Some(_)) => Some(LinkReadOutcome::Note(note)),
+            (ControlFrame::Note(_), None) => Some(LinkReadOutcome::missing_greeting()),
         }
     }
 
@@ -144,32 +121,49 @@ impl PeerLinks {
             return LinkReadOutcome::missing_greeting();
         }
         let from = greeting.from;
-        let checked = self.check_greeting::<M>(id, &greeting);
-        let admitted = checked
-            .and_then(|()| self.check_admission(id, from, greeting.history != 0, now, effects));
+        let admitted = self.admit::<M>(id, &greeting, now, effects);
         self.resend_introduction(effects.out);
-        if let Err(refusal) = admitted {
-            return self.send_refusal(id, from, refusal, effects.out);
-        }
+        let generation = match admitted {
+            Ok(generation) => generation,
+            Err(refusal) => {
+                return LinkReadOutcome::Bad(self.refuse(id, from, refusal, effects.out));
+            }
+        };
         let Some(link) = self.links.get_mut(&id) else { return LinkReadOutcome::Nothing };
         link.node = Some(from);
         link.stage = LinkStage::Ready;
-        let generation = link.peer.as_ref().map(|peer| peer.generation);
-        let is_introduced = generation.is_some();
-        if let Some(generation) = generation {
-            self.retire_old_links(from, generation, now);
-        }
+        self.retire_half_open_links(from, generation, now);
         if !id.is_accepted() {
             return LinkReadOutcome::Ready(from);
         }
         if self.unconfirmed.remove(&from) {
             self.dial_at = Some(Time::ZERO);
         }
-        if is_introduced {
-            self.send_introduction(id, from, effects.out);
-        }
+        self.send_introduction(id, from, effects.out);
         self.send_welcome::<M>(id, from, effects.out);
         LinkReadOutcome::Greeted
+    }
+
+    /// Checks a peer's greeting and the introduction before it. Returns the peer's generation.
+    fn admit<M: EngineMessage>(
+        &mut self,
+        id: LinkId,
+        greeting: &HandshakeGreeting,
+        now: Time,
+        effects: &mut AdmissionOutputs<'_>,
+    ) -> Result<u64, Refusal> {
+        self.check_greeting::<M>(id, greeting)?;
+        let from = greeting.from;
+        let Some(peer) = self.introduction_on(id).cloned() else {
+            if self.introductions().contains_key(&from) {
+                return Err(RefusalReason::StaleConnection
+                    .with_text(format!("member {} has not introduced itself this time", from.0)));
+            }
+            let has_data = greeting.history != 0;
+            return Err(self.admission.refuse_unintroduced_peer(from, has_data, now, effects));
+        };
+        self.check_admission(id, from, &peer, now, effects)?;
+        Ok(peer.generation)
     }
 
     /// Checks that the greeting is from a compatible member, and for this one.
@@ -193,7 +187,7 @@ impl PeerLinks {
         // A member without a history is compatible with every peer, and adopts its leader's
         // history. If both sides have an ensemble identity, the identities are compared instead of
         // the histories, because that check gives a more helpful error message.
-        let peer = self.links.get(&id).and_then(|link| link.peer.as_ref());
+        let peer = self.introduction_on(id);
         let is_confirmed =
             peer.is_some_and(|peer| peer.identity.stage == identity::IdentityStage::Confirmed);
         let are_identified = is_confirmed && self.admission.identity().is_some();
@@ -223,58 +217,46 @@ impl PeerLinks {
         &mut self,
         id: LinkId,
         from: NodeId,
-        has_data: bool,
+        peer: &MemberIntroduction,
         now: Time,
         effects: &mut AdmissionOutputs<'_>,
     ) -> Result<(), Refusal> {
-        let introduction = |id: &LinkId| self.links.get(id)?.peer.as_deref();
-        let Some(peer) = introduction(&id) else {
-            if self.introductions().contains_key(&from) {
-                return Err(RefusalReason::StaleConnection
-                    .with_text(format!("member {} has not introduced itself this time", from.0)));
-            }
-            if self.legacy_callers.len() < crate::MEMBERS_MAX {
-                self.legacy_callers.insert(from);
-            }
-            let caller = (from, !id.is_accepted());
-            return self.admission.handle_old_release_greeting(caller, has_data, now, effects);
-        };
-        self.legacy_callers.remove(&from);
         // There are two connections to the peer, and its greeting may arrive first on the one that
         // the peer dialled. The peer still counts as dialled by this member if the other connection
         // has reached a process with the same disk.
-        let dialled = self.link_to(from).as_ref().and_then(introduction);
+        let dialled = self.link_to(from).and_then(|link| self.introduction_on(link));
         let is_dialled = !id.is_accepted()
             || dialled.is_some_and(|same| is_same_disk(same.generation, peer.generation));
         self.admission.handle_introduction((from, is_dialled), peer, now, effects)
     }
 
-    /// Sends the peer the reason for closing the connection, so that both sides log it.
-    fn send_refusal<M>(
+    /// Reports a refusal and sends it to the peer, so that both sides log it. Returns the reason
+    /// with which the caller must close the connection.
+    pub fn refuse(
         &mut self,
         id: LinkId,
         peer: NodeId,
         refusal: Refusal,
         out: &mut Vec<Output>,
-    ) -> LinkReadOutcome<M> {
-        if self.links.get(&id).is_some_and(|link| link.peer.is_some()) {
+    ) -> String {
+        // A peer that has sent no introduction may be unable to read control frames.
+        if self.introduction_on(id).is_some() {
             self.send_control_frame(id, &ControlFrame::Refusal(refusal.clone()), Lsn::ZERO, out);
         }
         report_refusal(peer, refusal.clone(), out);
-        LinkReadOutcome::Bad(refusal.text)
+        refusal.text
     }
 
-    /// Marks outdated connections to a peer for replacement, now that the peer has introduced
-    /// itself. A connection is outdated if it carried no introduction. If this member has no data,
-    /// a half-open connection from before the peer's disk was replaced is outdated too. If that
-    /// connection were kept, this member could found an ensemble with the old disk's token.
-    fn retire_old_links(&mut self, node: NodeId, generation: u64, now: Time) {
+    /// On a member without data, marks for closing the connections to `node` from before that
+    /// peer's disk was replaced. If such a half-open connection were kept, this member could found
+    /// an ensemble with the old disk's token.
+    fn retire_half_open_links(&mut self, node: NodeId, generation: u64, now: Time) {
         let is_empty = self.admission.is_empty();
         let is_old = |link: &&mut PeerLink| {
             let peer = link.peer.as_ref();
             link.node == Some(node)
                 && link.stage == LinkStage::Ready
-                && peer.is_none_or(|peer| is_empty && !is_same_disk(peer.generation, generation))
+                && peer.is_some_and(|peer| is_empty && !is_same_disk(peer.generation, generation))
         };
         self.links.values_mut().filter(is_old).for_each(|link| link.retired = Some(now));
     }

@@ -31,9 +31,18 @@ impl<P: ClusterProtocol> Cluster<P> {
         }
     }
 
-    /// The bytes with which a fake peer opens a connection.
+    /// The bytes with which a fake peer opens a connection: an introduction, and this greeting.
     #[must_use]
     pub fn handshake(greeting: HandshakeGreeting) -> Bytes {
+        let mut bytes = Vec::new();
+        replication::put_anonymous_introduction(greeting.from, &mut bytes);
+        bytes.extend(Self::greeting_frame(greeting));
+        bytes.into()
+    }
+
+    /// The greeting alone.
+    #[must_use]
+    pub fn greeting_frame(greeting: HandshakeGreeting) -> Bytes {
         let mut bytes = Vec::new();
         greeting.put(P::Message::MAGIC, &mut bytes);
         bytes.into()

@@ -11,6 +11,7 @@ use base::{NodeId, Zxid};
 use broadcast::{Input, LinkId, LogBase, ReadLevel, ServingRole};
 use bytes::Bytes;
 use replication::{EngineMessage, HandshakeGreeting};
+use trace::RefusalReason;
 
 /// Checks that the third member catches up with a single snapshot, although the other two keep
 /// writing while it stores that snapshot. `cluster` must have three voters that are not running
@@ -103,6 +104,31 @@ pub fn refuses_incompatible_peers<P: ClusterProtocol>(
         assert_refused(&mut cluster, link, reason);
         check(cluster.status(1));
     }
+}
+
+/// Checks that a member refuses a greeting without an introduction, and tells the operator what to
+/// do. A member of 1.2 may omit its introduction once, so the next attempt must succeed, and such
+/// an attempt must not disturb a connection that works.
+pub fn refuses_peer_until_it_introduces_itself<P: ClusterProtocol>() {
+    let call_without_introduction = |cluster: &mut Cluster<P>| {
+        let link = cluster.dial_without_greeting(2, 1);
+        let hello = Cluster::<P>::greeting_frame(Cluster::<P>::greeting(2, Some(1)));
+        cluster.send_bytes(2, link, hello);
+        link
+    };
+    let mut cluster = Cluster::<P>::empty(&[1, 2, 3], &[]);
+    cluster.net.refuse_dials(1, 2);
+    cluster.start(1);
+    let refused = call_without_introduction(&mut cluster);
+    assert_refused(&mut cluster, refused, replication::UPGRADE_ADVICE);
+    assert!(cluster.has_refusal(1, RefusalReason::IncompatibleRelease));
+    cluster.take_events(1);
+
+    let introduced = cluster.dial_as(2, 1);
+    let delayed = call_without_introduction(&mut cluster);
+    assert_refused(&mut cluster, delayed, "has not introduced itself this time");
+    assert!(!cluster.has_refusal(1, RefusalReason::IncompatibleRelease));
+    assert!(cluster.take_received(2, introduced).is_some(), "the connection stays open");
 }
 
 /// Checks that unreadable bytes, such as a corrupted copy of `request`, close only the connection
@@ -256,10 +282,7 @@ impl<P: ClusterProtocol> ImportScenario<P> {
                     "nothing of another history is applied"
                 );
                 for id in 1..=3 {
-                    assert!(
-                        cluster.has_refusal(id, trace::RefusalReason::OtherInitialState),
-                        "{id}"
-                    );
+                    assert!(cluster.has_refusal(id, RefusalReason::OtherInitialState), "{id}");
                 }
             }
             cluster.crash(leader);

@@ -1,4 +1,4 @@
-//! The records of 1.0 are read, and are still written for a rollback and for peers that run it.
+//! Folded records are read, also those of 1.0, which has no ids in full.
 
 use crate::admission::{AdmissionOutputs, AdmissionState};
 use crate::introduction::MemberIntroduction;
