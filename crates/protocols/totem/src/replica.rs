@@ -119,9 +119,6 @@ pub struct Replica {
     reads: PendingReads,
     incoming_snapshot: Option<IncomingSnapshot>,
     feeds: feed::Feeds,
-    /// For each link to a member that is catching up, the committed zxid at the time when the last
-    /// batch of entries was sent.
-    backlog_sent_at: BTreeMap<LinkId, Zxid>,
     /// The last configuration known to be committed, with a log index at which it is in effect.
     members: (u64, Arc<replication::Configuration>),
     /// The nodes that may form a ring with this member. The set does not necessarily include this
@@ -270,7 +267,6 @@ impl Replica {
             reads: PendingReads::default(),
             incoming_snapshot: None,
             feeds: feed::Feeds::default(),
-            backlog_sent_at: BTreeMap::default(),
             members,
             ring_candidates: Arc::default(),
             has_new_candidates: true,

@@ -32,6 +32,7 @@ fn scenario_39_a_forwarded_request_reaches_the_primary_and_is_answered() {
     let mut cluster = Cluster::with_voters(3);
     let leader = cluster.wait_for_agreed_primary();
     let replica = if leader == 1 { 2 } else { 1 };
+    cluster.session_report = text_item("beat");
     cluster.feed_input(replica, Input::Forward { message: text_item("do it") });
     cluster.run_until_idle();
     assert!(cluster.members[&leader].messages.contains(&text_item("do it")));

@@ -2,70 +2,51 @@
 //! and its health.
 //!
 //! An announcement is a list of `name=value` lines. It is the first message after the greeting, and
-//! is resent whenever it changes. A *legacy* member runs a release that does not record settings in
-//! the log. Such a member checks that each of its own settings appears among the lines, and ignores
-//! all other lines. It is therefore safe to add new lines. A legacy member cannot read
-//! [`LinkMessage::Reversed`].
+//! is resent whenever it changes. A member ignores the lines that it does not know, so it is safe
+//! to add new ones.
 
 use super::Replica;
 use super::message::LinkMessage;
-use super::settings::{AnnouncedSettings, SettingsSource, describe_first_mismatch};
+use super::settings::{AnnouncedSettings, SettingsSource};
 use super::slow_member::MemberHealth;
 use base::{Lsn, NodeId, Time};
 use broadcast::{LinkId, Output};
+use replication::UPGRADE_ADVICE;
+use trace::RefusalReason;
 
 /// The last announcement on a connection.
 #[derive(Clone, Debug)]
-pub(super) enum SettingsAnnouncement {
-    /// The settings in the file of a legacy member.
-    Legacy(Vec<String>),
-    Current {
-        settings: AnnouncedSettings,
-        health: MemberHealth,
-        /// Whether the member understands the messages of [`super::feed`].
-        offers_feed: bool,
-    },
+pub(super) struct SettingsAnnouncement {
+    pub(super) settings: AnnouncedSettings,
+    pub(super) health: MemberHealth,
 }
 
 impl SettingsAnnouncement {
-    fn parse(lines: &[String], alike: &[String]) -> SettingsAnnouncement {
+    fn parse(lines: &[String]) -> SettingsAnnouncement {
         let values = |name: &'static str| {
             lines.iter().filter_map(move |line| line.strip_prefix(name)?.strip_prefix('='))
-        };
-        let Some(evidence) = values(EVIDENCE_KEY).next() else {
-            let settings =
-                lines.iter().filter(|line| !line.starts_with("udp=") && !alike.contains(line));
-            return SettingsAnnouncement::Legacy(settings.cloned().collect());
         };
         let settings = AnnouncedSettings {
             file: values(FILE).map(str::to_owned).collect(),
             origin: values(ORIGIN_KEY).map(str::to_owned).collect(),
-            evidence: SettingsSource::from_name(evidence),
+            evidence: SettingsSource::from_name(values(EVIDENCE_KEY).next().unwrap_or_default()),
         };
         let health = MemberHealth::from_name(values(HEALTH_KEY).next().unwrap_or_default());
-        SettingsAnnouncement::Current {
-            settings,
-            health,
-            offers_feed: lines.iter().any(|line| line == FEED_OFFER),
-        }
+        SettingsAnnouncement { settings, health }
     }
 }
 
 impl Replica {
     pub(super) fn send_announcement(&mut self, link: LinkId, out: &mut Vec<Output>) {
         let AnnouncedSettings { file, origin, evidence: source } = &self.settings.own;
-        // Announce the origin settings, which apply until the log first records settings. A legacy
-        // member executes all requests with the settings in its configuration file, so that file
-        // must match the origin settings.
-        let mut settings = [&self.config.alike[..], origin].concat();
-        settings.extend(self.udp_offer());
+        let mut settings = Vec::from_iter(self.udp_offer());
         let peer = self.links.node(link);
         settings.extend(peer.into_iter().flat_map(|peer| self.udp.probes.complaints(peer)));
         settings.push(format!("{EVIDENCE_KEY}={}", source.name()));
         settings.extend(origin.iter().map(|line| format!("{ORIGIN_KEY}={line}")));
         settings.extend(file.iter().map(|line| format!("{FILE}={line}")));
         settings.push(format!("{HEALTH_KEY}={}", self.stall_monitor.announced.name()));
-        settings.extend((!self.feeds.is_disabled).then(|| FEED_OFFER.to_owned()));
+        settings.push(FEED_OFFER.to_owned());
         let message = LinkMessage::Announcement { settings, is_back: link.is_accepted() };
         self.links.send(link, &message, Lsn::ZERO, out);
     }
@@ -86,12 +67,14 @@ impl Replica {
         now: Time,
         out: &mut Vec<Output>,
     ) -> Result<(), String> {
-        if let Some(difference) = describe_first_mismatch(&self.config.alike, lines) {
-            return Err(format!("{difference}: with Totem all members need the same value"));
+        if !lines.iter().any(|line| line == FEED_OFFER) {
+            let text = format!("member {} runs a release before 1.2: {UPGRADE_ADVICE}", from.0);
+            let refusal = RefusalReason::IncompatibleRelease.with_text(text);
+            return Err(self.links.refuse(link, from, refusal, out));
         }
-        let announcement = SettingsAnnouncement::parse(lines, &self.config.alike);
-        self.merge_peer_origin(from, &announcement, out);
-        self.check_peer_settings(&announcement)?;
+        let announcement = SettingsAnnouncement::parse(lines);
+        self.merge_peer_origin(&announcement.settings, out);
+        self.check_peer_settings(&announcement.settings)?;
         // A configuration file changes only with a restart, so a changed file always arrives on a
         // new connection.
         self.settings.files_changed |= self.announcements.insert(link, announcement).is_none();
@@ -117,23 +100,6 @@ impl Replica {
             .find_map(|link| self.announcements.get(&link))
     }
 
-    /// The connection on which this member can send requests to `node`. Behind a one-way firewall,
-    /// this is the connection that `node` has dialled.
-    pub(super) fn link_for_requests(&self, node: NodeId) -> Option<LinkId> {
-        let reads_reversed = |link: &LinkId| {
-            matches!(self.announcements.get(link), Some(SettingsAnnouncement::Current { .. }))
-        };
-        self.links.link_to(node).or_else(|| self.links.any_link_to(node).filter(reads_reversed))
-    }
-
-    /// Whether the member on this connection takes subscriptions.
-    pub(super) fn offers_feed(&self, link: LinkId) -> bool {
-        matches!(
-            self.announcements.get(&link),
-            Some(SettingsAnnouncement::Current { offers_feed: true, .. })
-        )
-    }
-
     /// Sends a request or a reply, regardless of which side has dialled the connection.
     pub(super) fn send_on_link(
         &mut self,
@@ -152,4 +118,6 @@ const EVIDENCE_KEY: &str = "evidence";
 const ORIGIN_KEY: &str = "origin";
 const FILE: &str = "file";
 const HEALTH_KEY: &str = "condition";
+/// Says that the sender understands the messages of [`super::feed`], without which two members
+/// could not catch up from each other.
 const FEED_OFFER: &str = "feed=1";

@@ -23,10 +23,6 @@ pub struct Config {
     pub limits: replication::ReplicationLimits,
     /// The ring's timeouts and intervals.
     pub timing: config::RingTimeouts,
-    /// Settings that must never differ between members, as `name=value`. Members with different
-    /// values reject each other. Pass the settings that the service records in the log to
-    /// [`Replica::set_file_settings`](super::Replica::set_file_settings) instead.
-    pub alike: Vec<String>,
     /// The ring's size limits. The maximum message size is not taken from here: it is derived from
     /// the maximum frame size in `limits`, so that any item fits.
     pub sizes: config::SizeLimits,
@@ -56,8 +52,8 @@ impl Config {
         let sizes = config::SizeLimits { datagram: 64 << 10, window: 4 << 20, ..defaults };
         let (limits, timeouts) =
             (replication::ReplicationLimits::default(), config::RingTimeouts::default());
-        let (alike, transport) = (Vec::new(), Transport::Connections);
-        Config { me, cluster, listen, initial, limits, timing: timeouts, alike, sizes, transport }
+        let transport = Transport::Connections;
+        Config { me, cluster, listen, initial, limits, timing: timeouts, sizes, transport }
     }
 
     /// Selects UDP for the ring's datagrams. If `group` is given, packets are sent to that address.

@@ -26,8 +26,6 @@ pub(super) struct Feeds {
     pub(super) subscription: Option<Subscription>,
     /// For each link to a subscriber, the index of the next entry to send.
     pub(super) outgoing: BTreeMap<LinkId, u64>,
-    /// Tests set this to act as release 1.0.
-    pub(super) is_disabled: bool,
 }
 
 /// The state of a member that receives another member's entries.
@@ -58,14 +56,10 @@ impl Replica {
         self.feeds.subscription.is_some() || matches!(self.phase, EpochPhase::Behind(_))
     }
 
-    /// Leaves the ring, and asks for everything after `log_end`.
-    pub(super) fn subscribe(
-        &mut self,
-        link: LinkId,
-        log_end: Option<(u64, u64)>,
-        now: Time,
-        out: &mut Vec<Output>,
-    ) {
+    /// Leaves the ring, and asks for everything that this member lacks.
+    pub(super) fn subscribe(&mut self, link: LinkId, now: Time, out: &mut Vec<Output>) {
+        let last = self.log.last_index();
+        let log_end = (last == self.log.committed()).then(|| (last, self.log.last_term()));
         self.send_to_connected(&Message::Leave(self.ring.id()).encode(), out);
         let (last_contact, changed_at, lag, is_returning) = (now, now, Duration::MAX, false);
         let link_drained_at = None;
@@ -122,6 +116,10 @@ impl Replica {
         now: Time,
         out: &mut Vec<Output>,
     ) {
+        // Without a subscription, this member may have described its log in a report.
+        if self.feeds.subscription.is_none() {
+            return;
+        }
         if self.incoming_snapshot.is_some() || self.log.last_index() != self.log.committed() {
             return;
         }
@@ -199,11 +197,7 @@ impl Replica {
             while first <= committed {
                 let entries = self.entry_batch(first, committed);
                 let next = first + entries.len() as u64;
-                self.send_on_link(
-                    link,
-                    LinkMessage::Entries { first, entries, is_all: false },
-                    out,
-                );
+                self.send_on_link(link, LinkMessage::Entries { first, entries }, out);
                 first = next;
             }
             self.feeds.outgoing.insert(link, first);

@@ -171,14 +171,14 @@ impl LinkMessage {
                 out.put_u8(if *is_back { DATAGRAM_BACK } else { DATAGRAM });
                 out.put_slice(datagram);
             }
-            LinkMessage::Fetch { log_end } => put_log_end(out, FETCH, *log_end),
+            LinkMessage::Fetch => out.put_u8(FETCH),
             LinkMessage::Subscribe { log_end } => put_log_end(out, SUBSCRIBE, *log_end),
             LinkMessage::Probe { sent } | LinkMessage::Echo { sent } => {
                 out.put_u8(if matches!(self, LinkMessage::Probe { .. }) { PROBE } else { ECHO });
                 put_words(out, &[sent.0]);
             }
-            LinkMessage::Entries { first, entries, is_all } => {
-                out.put_slice(&[ENTRIES, u8::from(*is_all)]);
+            LinkMessage::Entries { first, entries } => {
+                out.put_slice(&[ENTRIES, 0]); // no flag is in use
                 put_entries(out, *first, entries);
             }
             LinkMessage::State(SnapshotBase { history, index, epoch, at, configuration }) => {
@@ -221,14 +221,14 @@ impl LinkMessage {
                 let datagram = frame.slice_ref(std::mem::take(body));
                 LinkMessage::Datagram { datagram, is_back: kind == DATAGRAM_BACK }
             }
-            FETCH => LinkMessage::Fetch { log_end: read_log_end(body)? },
+            FETCH => read_log_end(body).map(|_| LinkMessage::Fetch)?,
             SUBSCRIBE => LinkMessage::Subscribe { log_end: read_log_end(body)? },
             PROBE => LinkMessage::Probe { sent: Time(read_words::<1>(body)?[0]) },
             ECHO => LinkMessage::Echo { sent: Time(read_words::<1>(body)?[0]) },
             ENTRIES => {
-                let is_all = read_flags(body, 1)? == 1;
+                read_flags(body, 0)?;
                 let (first, entries) = read_entries(body)?;
-                LinkMessage::Entries { first, entries, is_all }
+                LinkMessage::Entries { first, entries }
             }
             STATE => {
                 let [history, index, epoch, at] = read_words(body)?;
@@ -267,7 +267,7 @@ impl replication::EngineMessage for LinkMessage {
 
     fn is_sent_by_dialler(&self) -> bool {
         match self {
-            LinkMessage::Fetch { .. }
+            LinkMessage::Fetch
             | LinkMessage::Subscribe { .. }
             | LinkMessage::Probe { .. }
             | LinkMessage::Touch { .. } => true,

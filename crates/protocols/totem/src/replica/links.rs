@@ -74,15 +74,12 @@ impl Replica {
             LinkMessage::Members { members: candidates, .. } => {
                 self.handle_ring_candidates(from, candidates, now, out)
             }
-            LinkMessage::Fetch { log_end } => self.serve_catch_up_request(link, log_end, out),
+            LinkMessage::Fetch => {} // its sender subscribes next
             LinkMessage::Subscribe { log_end } => self.begin_feed(link, log_end, out),
             LinkMessage::Probe { sent } => self.send_on_link(link, LinkMessage::Echo { sent }, out),
             LinkMessage::Echo { sent } => self.handle_echo(sent, now, out),
-            LinkMessage::Entries { first, entries, .. } if self.feeds.subscription.is_some() => {
-                self.append_fed_entries(first, entries, now, out);
-            }
-            LinkMessage::Entries { first, entries, is_all } => {
-                self.append_catch_up_entries((first, entries, is_all), now, out);
+            LinkMessage::Entries { first, entries } => {
+                self.append_fed_entries(first, entries, now, out)
             }
             LinkMessage::State(base) => self.fetch_snapshot(link, base, now, out)?,
             LinkMessage::Touch { message } => {

@@ -25,7 +25,7 @@ pub(crate) enum OrderedMessage {
     /// The first voter changes the configuration: first to a joint configuration, then to the
     /// target configuration.
     Members { epoch: u64, configuration: Configuration },
-    /// Like [`LinkMessage::Touch`]. Legacy members cannot read it.
+    /// Like [`LinkMessage::Touch`].
     Touch { message: Bytes },
 }
 
@@ -89,20 +89,20 @@ pub(crate) enum LinkMessage {
     Announcement { settings: Vec<String>, is_back: bool },
     /// A datagram of the ring. `is_back` is set if the receiver dialled the connection.
     Datagram { datagram: Bytes, is_back: bool },
+    /// A member of 1.2 sends this instead of `Subscribe` until it has read the receiver's
+    /// announcement. It needs no response: the member subscribes at its next attempt.
+    Fetch,
     /// A catch-up request from a member that is too far behind to take part in an epoch. If the
     /// sender's whole log is committed, `log_end` holds the index and the epoch of its last entry.
     /// The receiver responds with the entries after that index if it has them, and with a snapshot
-    /// otherwise.
-    Fetch { log_end: Option<(u64, u64)> },
-    /// Like `Fetch`, but the receiver also sends all entries that it commits later. Only for
-    /// members that have announced that they understand it, as are `Probe` and `Echo`.
+    /// otherwise. It then sends all entries that it commits later.
     Subscribe { log_end: Option<(u64, u64)> },
     /// A subscriber measures its backlog. `sent` is the time on its own clock.
     Probe { sent: Time },
     /// The response to `Probe`. It follows all entries that were committed before.
     Echo { sent: Time },
-    /// Committed entries. `is_all` is set if there are no further committed entries.
-    Entries { first: u64, entries: Vec<Entry>, is_all: bool },
+    /// Committed entries for a subscriber.
+    Entries { first: u64, entries: Vec<Entry> },
     /// Announces a snapshot, whose bytes follow on the connection. The transfer involves no other
     /// messages.
     State(SnapshotBase),
@@ -113,8 +113,7 @@ pub(crate) enum LinkMessage {
     /// The sessions that the sender's clients have kept alive. Sent to the first voter.
     Touch { message: Bytes },
     /// A message in the opposite of its usual direction: a request or `Touch` from the member that
-    /// accepted the connection, or a response from the member that dialled it. Legacy members
-    /// cannot read it.
+    /// accepted the connection, or a response from the member that dialled it.
     Reversed(Box<LinkMessage>),
 }
 

@@ -3,7 +3,7 @@
 //! A report is sent through the ring, because the ring can keep working while the direct connection
 //! to the first voter is blocked. If reports used only the direct connection, the member would keep
 //! serving clients while the first voter expires their sessions. The report is also sent on the
-//! direct connection, where it does not queue behind proposals and where legacy members expect it.
+//! direct connection, where it does not queue behind proposals.
 
 use super::Replica;
 use super::message::{LinkMessage, OrderedMessage};
@@ -17,9 +17,8 @@ impl Replica {
         let Some(to) = self.timed_request_proposer().filter(|node| *node != self.config.me) else {
             return;
         };
-        let link =
-            self.link_for_requests(to).or(self.sends_reports_via_ring().then_some(LinkId::NONE));
-        out.extend(link.map(|link| Output::HeartbeatDue { link }));
+        let link = self.links.any_link_to(to).unwrap_or(LinkId::NONE);
+        out.push(Output::HeartbeatDue { link });
     }
 
     pub(super) fn report_sessions(
@@ -29,7 +28,7 @@ impl Replica {
         now: Time,
         out: &mut Vec<Output>,
     ) {
-        if self.sends_reports_via_ring() && !message.is_empty() {
+        if !message.is_empty() {
             self.submit_to_ring(now, &OrderedMessage::Touch { message: message.clone() });
         }
         if link != LinkId::NONE {
@@ -48,11 +47,5 @@ impl Replica {
             let from = self.links.any_link_to(node).unwrap_or(LinkId::NONE);
             out.push(Output::HeartbeatReceived { from, node, message });
         }
-    }
-
-    /// Whether reports are sent through the ring. Legacy members cannot read such reports, so this
-    /// requires an ensemble with an identity, which never has legacy members.
-    fn sends_reports_via_ring(&self) -> bool {
-        self.links.admission.identity().is_some()
     }
 }

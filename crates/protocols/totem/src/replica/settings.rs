@@ -1,21 +1,19 @@
 //! The settings that affect how the service executes requests, and on which all members must
 //! therefore agree.
 //!
-//! The service records these settings in the log and in its snapshots. Legacy releases did not
-//! record them, so the entries that such a release wrote come before the first record of settings.
-//! The settings that apply to those entries are called the *origin*. A member that starts on such
-//! data can take the origin only from its configuration file, but an operator may have edited the
-//! file after the entries were written. Members therefore compare origins when they connect, and
-//! the member with the weaker evidence adopts the other member's origin.
+//! The service records these settings in the log and in its snapshots. The first releases did not
+//! record them, so their entries come before the first record of settings. The settings that apply
+//! to those entries are called the *origin*. A member that starts on such data can take the origin
+//! only from its configuration file, but an operator may have edited the file after the entries
+//! were written. Members therefore compare origins when they connect, and the member with the
+//! weaker evidence adopts the other member's origin.
 //!
 //! Invariants: connected members have the same origin. A member adopts a different origin only if
-//! it has not delivered anything yet. Legacy members are disconnected if any setting may have
-//! changed, because they would ignore the change.
+//! it has not delivered anything yet.
 
 use super::Replica;
-use super::announcements::SettingsAnnouncement;
 use base::{NodeId, Time};
-use broadcast::{LinkId, Output};
+use broadcast::Output;
 use std::collections::BTreeMap;
 
 /// The source of a member's origin settings, from the weakest evidence to the strongest.
@@ -25,7 +23,7 @@ pub enum SettingsSource {
     /// The member assumes that its configuration file has not changed.
     #[default]
     File,
-    /// The origin is from a possibly uncommitted log entry, or from a quorum of legacy members.
+    /// The origin is from a possibly uncommitted log entry.
     Log,
     /// The origin is from the service's state.
     State,
@@ -62,10 +60,6 @@ pub(super) struct SettingsChecker {
     pub(super) own: AnnouncedSettings,
     /// The commit index when this member started.
     decided_at_start: u64,
-    /// The settings in the configuration files of legacy members. These settings are kept after a
-    /// disconnect, because a member whose settings differ is disconnected immediately.
-    legacy_files: BTreeMap<NodeId, Vec<String>>,
-    refuses_legacy: bool,
     /// See [`Replica::take_files_changed`].
     pub(super) files_changed: bool,
 }
@@ -106,31 +100,15 @@ impl Replica {
         }
     }
 
-    /// Disconnects legacy members and refuses them from now on. The service calls this before it
-    /// changes a setting, and when it finds that a setting has already been changed.
-    pub fn refuse_legacy_members(&mut self, now: Time, out: &mut Vec<Output>) {
-        if self.is_halted || std::mem::replace(&mut self.settings.refuses_legacy, true) {
-            return;
-        }
-        let is_legacy =
-            |announced: &SettingsAnnouncement| matches!(announced, SettingsAnnouncement::Legacy(_));
-        let legacy = self.announcements.iter().filter(|(_, announced)| is_legacy(announced));
-        let legacy: Vec<LinkId> = legacy.map(|(link, _)| *link).collect();
-        legacy
-            .into_iter()
-            .for_each(|link| self.close_with_reason(link, TOO_OLD.to_owned(), now, out));
-        self.drain_ring_outputs(now, out);
-    }
-
     /// The settings in the files of all members of the epoch, this one included; `None` without an
-    /// epoch. A member's entry is `None` if it is a legacy member, or has just lost its
-    /// connections.
+    /// epoch. A member's entry is `None` if it has just lost its connections.
     #[must_use]
     pub fn file_settings(&self) -> Option<BTreeMap<NodeId, Option<&[String]>>> {
-        let file = |node: NodeId| match self.announcement_of(node) {
-            _ if node == self.config.me => Some(&self.settings.own.file[..]),
-            Some(SettingsAnnouncement::Current { settings, .. }) => Some(&settings.file[..]),
-            Some(SettingsAnnouncement::Legacy(_)) | None => None,
+        let file = |node: NodeId| {
+            if node == self.config.me {
+                return Some(&self.settings.own.file[..]);
+            }
+            Some(&self.announcement_of(node)?.settings.file[..])
         };
         Some(self.serving_epoch()?.members.iter().map(|node| (*node, file(*node))).collect())
     }
@@ -143,30 +121,8 @@ impl Replica {
     }
 
     /// Adopts another member's origin if that member has stronger evidence.
-    pub(super) fn merge_peer_origin(
-        &mut self,
-        from: NodeId,
-        announced: &SettingsAnnouncement,
-        out: &mut Vec<Output>,
-    ) {
-        let (origin, source) = match announced {
-            SettingsAnnouncement::Current { settings, .. } => {
-                self.settings.legacy_files.remove(&from);
-                (&settings.origin, settings.evidence)
-            }
-            SettingsAnnouncement::Legacy(file) => {
-                let (files, members) =
-                    (&mut self.settings.legacy_files, self.log.configuration().1);
-                if members.is_member(from) {
-                    files.insert(from, file.clone());
-                }
-                // An operator may have edited the file of a single legacy member. A legacy member's
-                // file therefore counts as stronger evidence only if a quorum of members has the
-                // same file.
-                let is_quorum = members.is_quorum(|node| files.get(&node) == Some(file));
-                (file, if is_quorum { SettingsSource::Log } else { SettingsSource::File })
-            }
-        };
+    pub(super) fn merge_peer_origin(&mut self, peer: &AnnouncedSettings, out: &mut Vec<Output>) {
+        let (origin, source) = (&peer.origin, peer.evidence);
         let SettingsChecker { own, decided_at_start, .. } = &self.settings;
         let has_delivered = self.log.committed() > *decided_at_start;
         if source > own.evidence && (!has_delivered || own.origin == *origin) {
@@ -188,24 +144,14 @@ impl Replica {
     ///
     /// # Errors
     /// The reason why the other member could execute a request differently.
-    pub(super) fn check_peer_settings(
-        &self,
-        announced: &SettingsAnnouncement,
-    ) -> Result<(), String> {
+    pub(super) fn check_peer_settings(&self, peer: &AnnouncedSettings) -> Result<(), String> {
         let own = &self.settings.own;
-        let origin = match announced {
-            SettingsAnnouncement::Legacy(_) if self.settings.refuses_legacy => {
-                return Err(TOO_OLD.to_owned());
-            }
-            SettingsAnnouncement::Legacy(file) => &[file, &self.config.alike[..]].concat(),
-            // The peer has weaker evidence. It receives this member's origin before it receives any
-            // datagram, and then either adopts that origin or disconnects.
-            SettingsAnnouncement::Current { settings, .. } if settings.evidence < own.evidence => {
-                return Ok(());
-            }
-            SettingsAnnouncement::Current { settings, .. } => &settings.origin,
-        };
-        describe_first_mismatch(&own.origin, origin).map_or(Ok(()), |difference| {
+        if peer.evidence < own.evidence {
+            // The peer receives this member's origin before it receives any datagram, and then
+            // either adopts that origin or disconnects.
+            return Ok(());
+        }
+        describe_first_mismatch(&own.origin, &peer.origin).map_or(Ok(()), |difference| {
             Err(format!(
                 "{difference}: start both members with the value that their data was written with; \
                  you can change it once the ensemble has served with this release"
@@ -215,7 +161,7 @@ impl Replica {
 }
 
 /// Describes the first of this member's settings that another member does not share.
-pub(super) fn describe_first_mismatch(own: &[String], others: &[String]) -> Option<String> {
+fn describe_first_mismatch(own: &[String], others: &[String]) -> Option<String> {
     let differs = own.iter().find(|setting| !others.contains(setting))?;
     let name = differs.split_once('=').map_or(&**differs, |(name, _)| name);
     let value = others.iter().find_map(|other| other.strip_prefix(name)?.strip_prefix('='));
@@ -227,6 +173,3 @@ pub(super) fn describe_first_mismatch(own: &[String], others: &[String]) -> Opti
         None => format!("the peer does not know the setting {differs}"),
     })
 }
-
-const TOO_OLD: &str =
-    "the peer's release does not support a setting change that this ensemble has made: upgrade it";

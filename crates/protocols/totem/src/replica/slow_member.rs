@@ -10,7 +10,6 @@
 //! module.
 
 use super::Replica;
-use super::announcements::SettingsAnnouncement;
 use crate::RingTimeouts;
 use crate::message::Message;
 use base::{Lsn, Time};
@@ -210,10 +209,7 @@ impl Replica {
     fn has_other_healthy_quorum(&self, least: MemberHealth) -> bool {
         let configuration = self.log.configuration().1;
         let is_in_ring = |node| self.ring.members().contains(&node);
-        let is_healthy = |node| match self.announcement_of(node) {
-            Some(SettingsAnnouncement::Current { health, .. }) => *health >= least,
-            Some(SettingsAnnouncement::Legacy(_)) | None => false,
-        };
+        let is_healthy = |node| self.announcement_of(node).is_some_and(|it| it.health >= least);
         // If this member's ring is a quorum, no other ring serves. The announcement of a member
         // outside it is then from before a partition that has left the connection open.
         let is_only_ring = configuration.is_quorum(is_in_ring);

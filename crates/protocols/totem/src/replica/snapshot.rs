@@ -6,11 +6,6 @@
 //! 2. The host receives the snapshot on the connection, installs it, and reports when it is
 //!    durable.
 //! 3. The member receives the entries that were committed in the meantime; see [`super::feed`].
-//!
-//! If either member runs release 1.0 or earlier, the receiver instead stays in the ring, and
-//! fetches those entries in batches from the sender's memory. It then asks all members of the ring
-//! to send their reports again. By now it lacks only a few entries, so it takes part in the next
-//! epoch.
 
 use super::epochs::EpochPhase;
 use super::message::{LinkMessage, OrderedMessage, SnapshotBase};
@@ -19,7 +14,7 @@ use base::{NodeId, Time};
 use broadcast::{LinkId, Output};
 use bytes::Bytes;
 use replication::Configuration;
-use replication::log::{Entry, Log};
+use replication::log::Log;
 use std::sync::Arc;
 
 /// A snapshot that is being received, and the point at which the log will continue after it.
@@ -58,71 +53,14 @@ impl Replica {
                 );
             }
         } else if let EpochPhase::Behind(owner) = self.phase {
-            if let Some(link) = self.link_for_requests(owner) {
-                let last = self.log.last_index();
-                let log_end = (last == self.log.committed()).then(|| (last, self.log.last_term()));
-                if !self.feeds.is_disabled && self.offers_feed(link) {
-                    return self.subscribe(link, log_end, now, out);
-                }
-                self.send_on_link(link, LinkMessage::Fetch { log_end }, out);
+            if let Some(link) = self.links.any_link_to(owner) {
+                return self.subscribe(link, now, out);
             }
         } else if self.feeds.subscription.is_none() {
             return;
         }
         self.timers.set(TimerKind::Fetch, now + limits.heartbeat * 5);
         self.probe_backlog(now, out);
-    }
-
-    /// Responds to [`LinkMessage::Fetch`].
-    pub(super) fn serve_catch_up_request(
-        &mut self,
-        link: LinkId,
-        log_end: Option<(u64, u64)>,
-        out: &mut Vec<Output>,
-    ) {
-        let Some((last, _)) = log_end.filter(|(last, epoch)| self.log.term(*last) == Some(*epoch))
-        else {
-            self.send_snapshot(link, out);
-            return;
-        };
-        let (first, decided) = (last + 1, self.log.committed());
-        let mut entries = self.entry_batch(first, decided);
-        let upto = self.log.zxid_at(last).0 + self.catch_up_batch_limit(link);
-        entries.truncate(entries.partition_point(|entry| entry.at.0 <= upto).max(1));
-        let is_all = last + entries.len() as u64 >= decided;
-        self.send_on_link(link, LinkMessage::Entries { first, entries, is_all }, out);
-    }
-
-    /// How many items the next batch for a member that is catching up may have. That member is in
-    /// the ring, which waits while it applies a batch. So a batch is small, but several times what
-    /// the ring has committed since the previous batch, or else the member might never catch up.
-    fn catch_up_batch_limit(&mut self, link: LinkId) -> i64 {
-        let committed = self.log.committed_at();
-        let previous = self.backlog_sent_at.insert(link, committed).unwrap_or(committed);
-        BACKLOG_ITEMS + BACKLOG_FACTOR * (committed.0 - previous.0).max(0)
-    }
-
-    /// Appends the entries of a [`LinkMessage::Entries`], unless the message responds to an
-    /// outdated request. The log must not change after this member has described it in a report.
-    pub(super) fn append_catch_up_entries(
-        &mut self,
-        (first, entries, is_all): (u64, Vec<Entry>, bool),
-        now: Time,
-        out: &mut Vec<Output>,
-    ) {
-        let last = self.log.last_index();
-        let fits = first == last + 1 && last == self.log.committed();
-        if !fits || self.incoming_snapshot.is_some() || !matches!(self.phase, EpochPhase::Behind(_))
-        {
-            return;
-        }
-        entries.into_iter().for_each(|entry| self.log.append(entry, &mut self.journal, out));
-        self.commit_upto(now, self.log.last_index(), out);
-        if is_all {
-            self.submit_to_ring(now, &OrderedMessage::ReportAgain)
-        } else {
-            self.handle_fetch_timer(now, out)
-        }
     }
 
     /// Sends this member's snapshot to another member. A snapshot includes only committed entries,
@@ -133,7 +71,6 @@ impl Replica {
         if self.log.committed() == 0 {
             return None; // the requester will retry
         }
-        self.backlog_sent_at.remove(&link);
         let (index, epoch, at, configuration) = self.log.snapshot_base(&self.journal);
         let (history, configuration) =
             (self.greeting_history_id(), Configuration::clone(&configuration));
@@ -238,7 +175,6 @@ impl Replica {
 
     /// Handles a lost connection, which aborts any incomplete snapshot transfer on it.
     pub(super) fn abort_snapshot_fetch(&mut self, link: LinkId, now: Time, out: &mut Vec<Output>) {
-        self.backlog_sent_at.remove(&link);
         self.feeds.outgoing.remove(&link);
         self.end_subscription(link, now, out);
         if self.incoming_snapshot.take_if(|f| f.link == link && !f.is_complete).is_some() {
@@ -251,8 +187,3 @@ impl Replica {
         self.history.announced(self.log.last_index())
     }
 }
-
-/// The items per batch while the ring is idle. Applying them takes a few milliseconds.
-const BACKLOG_ITEMS: i64 = 1024;
-/// The items that are added to a batch for each item committed since the previous batch.
-const BACKLOG_FACTOR: i64 = 4;

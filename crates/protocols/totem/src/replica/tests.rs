@@ -5,6 +5,7 @@ mod dialling;
 mod harness;
 mod pace;
 mod partitions;
+mod releases;
 mod removal;
 mod settings;
 mod steps;
@@ -83,28 +84,6 @@ fn a_proposal_of_an_earlier_epoch_is_not_appended() {
         let before = replica.log.last_index();
         replica.append_delivered_proposal(NodeId(2), epoch, items.clone(), &mut Vec::new());
         assert_eq!(replica.log.last_index(), before + added, "epoch {epoch}");
-    }
-}
-
-#[test]
-fn a_member_with_other_settings_is_left_out_and_says_why() {
-    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-    cluster.setup.odd = Some(3);
-    (1..=3).for_each(|id| cluster.start(id));
-    cluster.advance_time(ms(1000));
-    cluster.propose(1, &["a"]);
-    cluster.advance_time(ms(1000));
-    assert_eq!(
-        (cluster.applied_items(2), cluster.applied_items(3)),
-        (vec!["a".to_owned()], vec![])
-    );
-    for (id, theirs, own) in [(1, "true", "false"), (3, "false", "true")] {
-        let reason = cluster.connection_refusals(id).first().copied();
-        let expected = format!(
-            "the peer has b=\"{theirs}\", but this member has b={own}: with Totem all members need \
-             the same value"
-        );
-        assert_eq!(reason, Some(&*expected), "of {id}");
     }
 }
 

@@ -27,11 +27,11 @@ pub(crate) fn format_link_message(message: &LinkMessage) -> Option<String> {
         | LinkMessage::Members { .. }
         | LinkMessage::Touch { .. } => None,
         LinkMessage::Reversed(message) => format_link_message(message),
-        LinkMessage::Fetch { .. } => Some("Fetch".to_owned()),
+        LinkMessage::Fetch => Some("Fetch".to_owned()),
         LinkMessage::Subscribe { .. } => Some("Subscribe".to_owned()),
         LinkMessage::Probe { .. } => Some("Probe".to_owned()),
         LinkMessage::Echo { .. } => Some("Echo".to_owned()),
-        LinkMessage::Entries { first, entries, .. } => {
+        LinkMessage::Entries { first, entries } => {
             Some(format!("{} entries from {first}", entries.len()))
         }
         LinkMessage::State(base) => Some(format!("State of entry {} at {}", base.index, base.at)),

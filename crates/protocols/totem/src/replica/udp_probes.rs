@@ -5,8 +5,7 @@
 //! multicast datagram, until the probes arrive again. A switch that stops forwarding multicast thus
 //! costs only bandwidth.
 //!
-//! A probe is the sender's id with [`PROBE_BIT`] set, and one byte for the path. Earlier releases
-//! drop it, as they drop any datagram from an unknown member.
+//! A probe is the sender's id with [`PROBE_BIT`] set, and one byte for the path.
 
 use base::{NodeId, Time};
 use bytes::Bytes;

@@ -22,14 +22,14 @@ fn link_message_view(message: &LinkMessage) -> Option<MessageDescription> {
             new("Announcement", "Compares settings and membership with a peer.").routine()
         }
         LinkMessage::Datagram { datagram, .. } => datagram_view(&Message::decode(datagram).ok()?),
-        LinkMessage::Fetch { .. } => new("Fetch", "Asks for the history that the sender lacks."),
+        LinkMessage::Fetch => new("Fetch", "Asks for the history that the sender lacks."),
         LinkMessage::Subscribe { .. } => {
             new("Subscribe", "Asks for the history that the sender lacks, and for all new entries.")
         }
         LinkMessage::Probe { .. } | LinkMessage::Echo { .. } => {
             new("Probe", "Measures the backlog of a member that is catching up.").routine()
         }
-        LinkMessage::Entries { first, entries, .. } => {
+        LinkMessage::Entries { first, entries } => {
             new("Entries", "Carries committed entries to a member that is catching up.")
                 .with(&[("entries", &view::describe_entries(entries)), ("first index", first)])
         }

@@ -94,13 +94,6 @@ impl<P: ClusterProtocol> Cluster<P> {
         self.run_until_idle();
     }
 
-    /// Like [`Cluster::resume_syncs`], but runs in single steps. Returns the highest value that
-    /// `measure` had after any step.
-    pub fn resume_syncs_measuring(&mut self, id: u64, measure: impl Fn(&Self) -> usize) -> usize {
-        self.disks.entry(id).or_default().syncs_suspended = false;
-        std::iter::from_fn(|| self.step().then(|| measure(self))).max().unwrap_or(0)
-    }
-
     /// Blocks both directions between two members. Packets are delayed, not lost.
     pub fn block_between(&mut self, one: u64, other: u64) {
         self.net.block(one, other);

@@ -58,10 +58,8 @@ impl<P: ClusterProtocol> Cluster<P> {
                 member.queue_output(output);
             }
             Output::HeartbeatDue { link } => {
-                self.feed_input(
-                    id,
-                    Input::Heartbeat { link, message: ItemBytes::from_static(b"beat") },
-                );
+                let message = self.session_report.clone();
+                self.feed_input(id, Input::Heartbeat { link, message });
             }
             Output::Listen { .. } | Output::Unlisten { .. } => {}
             Output::Dial { link, addresses, .. } => self.dial(id, link, &addresses[0]),

@@ -24,6 +24,8 @@ pub struct Cluster<P: ClusterProtocol> {
     pub transcript: Transcript,
     /// Members with a different history, whose invariants are not checked.
     pub foreign: BTreeSet<u64>,
+    /// The response of every member's service to a heartbeat. It is empty, as without clients.
+    pub session_report: ItemBytes,
     /// The members that are fake peers.
     pub(super) fake_peers: BTreeSet<u64>,
     /// All items that any member has applied.
@@ -76,6 +78,7 @@ impl<P: ClusterProtocol> Cluster<P> {
             net: Net::default(),
             transcript: Transcript::default(),
             foreign: BTreeSet::new(),
+            session_report: ItemBytes::new(),
             fake_peers: BTreeSet::new(),
             order: Vec::new(),
             checker: P::Checker::default(),

@@ -147,16 +147,15 @@ impl Keeper {
     }
 
     /// Proposes any settings entries that are due, and warns about settings that are not in force.
-    /// Returns whether the members of this view are changing the settings.
     pub fn review_settings(
         &mut self,
         tree: &Tree,
         now: Time,
         wall: WallTime,
         out: &mut EngineRequests,
-    ) -> bool {
+    ) {
         self.service.in_force.needs_review = false;
-        let KeeperRole::Active(active) = &mut self.role else { return false };
+        let KeeperRole::Active(active) = &mut self.role else { return };
         let (state, context) =
             (&self.service, PrepareContext { tree, now, wall, members: &|| None });
         let EffectiveSettings { rules, files, .. } = &state.in_force;
@@ -168,17 +167,16 @@ impl Keeper {
             let first = RecordedSettings { origin: origin.clone(), changed: None };
             active.propose_settings(state, &first, context, out);
         }
-        let Some(files) = files else { return false };
+        let Some(files) = files else { return };
         let own = state.config.replicated_settings();
         let differing = files.iter().filter(|(_, file)| file.as_ref() != Some(&own));
         let differing: Vec<String> = differing.map(|(node, _)| node.0.to_string()).collect();
         if own != *rules && differing.is_empty() {
             let change = RecordedSettings { origin, changed: Some(own) };
             active.propose_settings(state, &change, context, out);
-            return true;
+            return;
         }
         self.warn_of_settings(&differing);
-        false
     }
 
     /// Returns a message about the settings for the operator, if there is a new one.

@@ -77,11 +77,8 @@ impl<S: SharedTreeAccess> Member<S> {
         self.shared.write(|tree, _, _| self.keeper.load_settings(tree, origin));
         if let Some(replica) = self.engine.replica_mut() {
             replica.set_file_settings(file);
-            if let Some(RecordedSettings { origin, changed, .. }) = logged {
+            if let Some(RecordedSettings { origin, .. }) = logged {
                 replica.set_origin(now, &origin, SettingsSource::Log, &mut self.engine_out);
-                if changed.is_some() {
-                    replica.refuse_legacy_members(now, &mut self.engine_out);
-                }
             }
         }
         self.review_settings(now);
@@ -104,9 +101,9 @@ impl<S: SharedTreeAccess> Member<S> {
         // Only the member that expires sessions proposes changes, so first tell the service whether
         // this member has that duty. A service that has just entered its role does not know yet.
         keeper.set_expiry_leader(engine.keeps_time(), now);
-        let (is_changing, recorded) = shared.read(|tree| {
-            let is_changing = keeper.review_settings(tree, now, *wall, outgoing);
-            (is_changing, RecordedSettings::of_lines(tree.settings()))
+        let recorded = shared.read(|tree| {
+            keeper.review_settings(tree, now, *wall, outgoing);
+            RecordedSettings::of_lines(tree.settings())
         });
         if let Some(unknown) = keeper.unknown_setting() {
             let reason = format!(
@@ -121,12 +118,6 @@ impl<S: SharedTreeAccess> Member<S> {
         let Some(replica) = engine.replica_mut() else { return };
         if let Some(recorded) = &recorded {
             replica.set_origin(now, &recorded.origin, SettingsSource::State, engine_out);
-        }
-        // Refuse legacy members. They run a release that does not record settings, so they would
-        // ignore a change. Every member of the view starts refusing legacy members before it stores
-        // the change, so no quorum can pass the change on to a legacy member.
-        if is_changing || recorded.is_some_and(|recorded| recorded.changed.is_some()) {
-            replica.refuse_legacy_members(now, engine_out);
         }
     }
 }

@@ -197,19 +197,15 @@ fn member_catches_up_outside_the_ring_with_a_backlog_that_no_member_keeps() {
     assert_eq!((cluster.installed_snapshot_count(), cluster.status(3).members.len()), (1, 3));
 }
 
+/// The subscriber takes the entries that it misses on its way back into the ring from that memory.
 #[test]
-fn member_fetches_a_long_backlog_in_small_batches_if_either_side_has_no_feeds() {
-    for without_feeds in [vec![1, 2], vec![3]] {
-        let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
-        (cluster.setup.limits.recent_entries, cluster.setup.without_feeds) = (1, without_feeds);
-        sim_kit::cluster::scenarios::write_during_a_transfer(&mut cluster);
-        let primary = cluster.wait_for_primary();
-        (0..30).for_each(|_| drop(cluster.propose(primary, &["a"; 100])));
-        let records =
-            cluster.resume_syncs_measuring(3, |cluster| cluster.disks[&3].pending_write_count());
-        // The first batch has 20 entries with one item, and ten with 100 items. All 50 would fit.
-        assert!((30..35).contains(&records), "{records} records were written at once");
-        cluster.advance_time(ms(500));
-        assert_eq!(cluster.applied_items(3).len(), 3040);
-    }
+fn a_member_keeps_its_entries_while_it_feeds_another() {
+    let mut cluster = Cluster::empty(&[1, 2, 3], &[]);
+    cluster.setup.limits.recent_entries = 1;
+    sim_kit::cluster::scenarios::write_during_a_transfer(&mut cluster);
+    let [source, other] = [1, 2].map(|id| {
+        let log = &cluster.members[&id].engine.log;
+        log.last_index() - log.base().0
+    });
+    assert!(source >= 20 && other < 20, "they keep {source} and {other} entries");
 }

@@ -26,21 +26,24 @@ fn a_member_that_cannot_dial_the_first_voter_reports_its_sessions() {
 
 #[test]
 fn sessions_are_reported_while_only_the_ring_reaches_the_first_voter() {
-    let mut cluster = Cluster::empty(&[1, 2, 3, 4], &[]);
-    cluster.setup.stores_identity = true;
-    (1..=4).for_each(|id| cluster.start(id));
-    cluster.advance_time(ms(3000));
-    decide(&mut cluster, 3, "a");
-    // Members 1 and 3 are not neighbours in the ring.
-    cluster.block_between(1, 3);
-    cluster.members.get_mut(&1).unwrap().messages.clear();
-    cluster.advance_time(ms(1000));
-    let reports = cluster.members[&1].messages.len();
-    assert_eq!(
-        reports,
-        30 + 20,
-        "each heartbeat of three members in the ring, and of two directly"
-    );
+    for stores_identity in [false, true] {
+        let mut cluster = Cluster::empty(&[1, 2, 3, 4], &[]);
+        cluster.setup.stores_identity = stores_identity;
+        cluster.session_report = "sessions".into();
+        (1..=4).for_each(|id| cluster.start(id));
+        cluster.advance_time(ms(3000));
+        decide(&mut cluster, 3, "a");
+        // Members 1 and 3 are not neighbours in the ring.
+        cluster.block_between(1, 3);
+        cluster.members.get_mut(&1).unwrap().messages.clear();
+        cluster.advance_time(ms(1000));
+        let reports = cluster.members[&1].messages.len();
+        assert_eq!(
+            reports,
+            30 + 20,
+            "each heartbeat of three members in the ring, and of two directly"
+        );
+    }
 }
 
 #[test]

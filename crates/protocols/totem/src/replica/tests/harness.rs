@@ -19,13 +19,9 @@ pub(super) type Cluster = sim_kit::cluster::Cluster<Setup>;
 /// The settings with which all members start.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Setup {
-    /// The members that catch up, and let others catch up, as release 1.0 does.
-    pub(super) without_feeds: Vec<u64>,
     pub(super) initial: Configuration,
     pub(super) limits: ReplicationLimits,
     pub(super) timing: RingTimeouts,
-    /// A member whose settings differ from the others'.
-    pub(super) odd: Option<u64>,
     /// `files` holds the setting in each member's file. `origins` holds the origin that each
     /// member's service finds at startup.
     pub(super) files: BTreeMap<u64, &'static str>,
@@ -67,14 +63,12 @@ impl ClusterProtocol for Setup {
         let mut config = Config::new(node, CLUSTER_ID, self.initial.clone());
         config.listen = [address(node.0)].into();
         (config.limits, config.timing) = (self.limits, self.timing);
-        config.alike = vec!["a=1".to_owned(), format!("b={}", self.odd == Some(node.0))];
         let state = PersistedState { bases: disk.log_bases(), ..disk.durable_log().into() };
         let replica = match self.stores_identity {
             true => Replica::open(config, disk.durable_log(), BTreeMap::new(), rng, now, out),
             false => Replica::recover(config, state, BTreeMap::new(), rng, now, out),
         };
         let mut replica = replica.expect("a good disk");
-        replica.feeds.is_disabled = self.without_feeds.contains(&node.0);
         replica.set_file_settings(self.files.get(&node.0).iter().map(|s| s.to_string()).collect());
         if let Some((origin, source)) = self.origins.get(&node.0) {
             replica.set_origin(now, &[origin.to_string()], *source, out);
