@@ -275,7 +275,7 @@ fn parse_mutants(text: &str, list: &Path) -> Result<Vec<Mutant>> {
         for line in block.lines().filter(|line| !line.starts_with('#')) {
             match FIELDS.iter().find_map(|f| line.strip_prefix(f).map(|rest| (*f, rest))) {
                 Some((field, rest)) => {
-                    fields.push((field, rest.strip_prefix(' ').unwrap_or(rest).to_owned()));
+                    fields.push((field, rest.trim_prefix(' ').to_owned()));
                 }
                 None => {
                     let (_, text) = fields.last_mut().context("text before the first field")?;

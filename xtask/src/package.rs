@@ -199,7 +199,7 @@ fn command_output(command: &mut Command) -> Result<String> {
     let name = command.get_program().to_string_lossy().into_owned();
     let output = command.stderr(std::process::Stdio::inherit()).output().context(name.clone())?;
     ensure!(output.status.success(), "{name}: {}", output.status);
-    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+    Ok(String::from_utf8_lossy_owned(output.stdout))
 }
 
 const FILE_MODE: u32 = 0o644;

@@ -267,7 +267,7 @@ impl BankCluster {
                     .as_ref()
                     .is_ok_and(|survey| survey.branches.is_empty() && survey.records.is_empty())
                 {
-                    let reports = survey.map(|survey| survey.reports).unwrap_or_default();
+                    let reports = survey.map_or_default(|survey| survey.reports);
                     ensure!(reports.is_empty(), "unexpected heuristic reports: {reports:?}");
                     return Ok(());
                 }

@@ -163,7 +163,7 @@ pub fn four_letter_word(address: SocketAddr, word: &str) -> Result<String> {
     connection.send(word.as_bytes());
     let (bytes, ended) = connection.receive_to_end()?;
     anyhow::ensure!(ended, "{word}: the connection stays open");
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    Ok(String::from_utf8_lossy_owned(bytes))
 }
 
 /// Sends a four-letter word, and returns the rest of the first line that starts with `label`.

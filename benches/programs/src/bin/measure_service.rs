@@ -106,7 +106,7 @@ async fn main() -> Result<()> {
 }
 
 async fn transact(stream: &mut BufReader<TcpStream>, url: &str, key: Option<u64>) -> Result<()> {
-    let begin = key.map_or(String::new(), |key| format!(r#"{{"key":"order {key}"}}"#));
+    let begin = key.map_or_default(|key| format!(r#"{{"key":"order {key}"}}"#));
     let begun = post(stream, "/v1/transactions", &begin).await?;
     let id = begun.split('"').nth(3).ok_or("no ID")?;
     for name in ["stock", "bill"] {

@@ -134,8 +134,7 @@ impl ExpectedReply {
             }
             ExpectedReply::Acl => {
                 let acl = EncodedAclList::decode(&mut decoder.r)?
-                    .map(|acl| acl.to_vec())
-                    .unwrap_or_default();
+                    .map_or_default(|acl| acl.to_vec());
                 Reply::Acl(acl, decoder.stat()?)
             }
             ExpectedReply::Multi => return decoder.multi(),

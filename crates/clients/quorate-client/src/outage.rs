@@ -91,7 +91,7 @@ async fn ask(host: Host, tls: OptionalTlsClient) -> io::Result<String> {
     if socket.write_all(b"srvr\r\n").await.is_ok() {
         let _ = socket.read_to_end(RESPONSE_BYTES_MAX, &mut response).await;
     }
-    Ok(String::from_utf8_lossy(&response).into_owned())
+    Ok(String::from_utf8_lossy_owned(response))
 }
 
 fn cause_in(response: &str) -> &'static str {

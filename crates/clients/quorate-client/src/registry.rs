@@ -168,7 +168,7 @@ fn normalize_agent_address(text: &str) -> Result<String, Error> {
     if text.starts_with("https://") {
         return fail("TLS is not supported");
     }
-    let address = text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/');
+    let address = text.trim_prefix("http://").trim_end_matches('/');
     let (host, port) = match address.rsplit_once(':') {
         Some((host, port)) if !port.ends_with(']') => (host, port),
         Some(_) | None => (address, "8500"),

@@ -145,10 +145,10 @@ impl PrometheusWriter {
             let key = key.map(|key| format!("key=\"{}\"", escape_label_value(key)));
             for quantile in newer.iter().flat_map(|_| quantiles) {
                 let value = newer.map_or(0, |newer| newer.quantile(*quantile));
-                let key = key.as_ref().map_or(String::new(), |key| format!("{key},"));
+                let key = key.as_ref().map_or_default(|key| format!("{key},"));
                 self.write_line(format_args!("{name}{{{key}quantile=\"{quantile}\"}} {value}"));
             }
-            let key = key.map_or(String::new(), |key| format!("{{{key}}}"));
+            let key = key.map_or_default(|key| format!("{{{key}}}"));
             self.write_line(format_args!("{name}_sum{key} {}", summary.sum()));
             self.write_line(format_args!("{name}_count{key} {}", summary.count()));
         }

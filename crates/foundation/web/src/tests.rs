@@ -73,7 +73,7 @@ fn rest(mut socket: TcpStream) -> String {
     socket.set_read_timeout(Some(Duration::from_mins(1))).unwrap();
     // A reset also counts as the end: the server may close before it has read everything.
     let _ = socket.read_to_end(&mut answer);
-    String::from_utf8_lossy(&answer).into_owned()
+    String::from_utf8_lossy_owned(answer)
 }
 
 fn ask(address: SocketAddr, request: &str) -> String {

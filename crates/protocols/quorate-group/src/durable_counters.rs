@@ -76,7 +76,7 @@ impl DurableCounters {
 }
 
 fn parse_counters(text: &str) -> Option<(u64, u64)> {
-    let (ring, start) = text.strip_prefix("ring ")?.strip_suffix('\n')?.split_once("\nstart ")?;
+    let (ring, start) = text.strip_circumfix("ring ", '\n')?.split_once("\nstart ")?;
     Some((ring.parse().ok()?, start.parse().ok()?))
 }
 

@@ -108,7 +108,7 @@ impl fmt::Display for Status {
         for MemberStatus { id, address, is_there, trouble: problem } in &self.members {
             let state = if *is_there { "in the ring" } else { "absent" };
             let own = if *id == self.me { ", this member" } else { "" };
-            let problem = problem.as_ref().map_or(String::new(), |why| format!(": {why}"));
+            let problem = problem.as_ref().map_or_default(|why| format!(": {why}"));
             writeln!(f, "  {id:<14} {address}, {state}{own}{problem}")?;
         }
         writeln!(f, "rotation         {:?}, {} so far", self.rotation, self.rotations)?;

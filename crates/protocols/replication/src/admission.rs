@@ -215,7 +215,7 @@ impl AdmissionState {
     }
 
     fn addresses_of(&self, node: NodeId) -> String {
-        self.initial.addresses(node).map(|addresses| addresses.join("|")).unwrap_or_default()
+        self.initial.addresses(node).map_or_default(|addresses| addresses.join("|"))
     }
 
     pub(crate) fn take_changed(&mut self) -> bool {

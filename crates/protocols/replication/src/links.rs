@@ -341,7 +341,7 @@ impl PeerLinks {
     /// Takes the buffered bytes after the last decoded message. These bytes are the start of a
     /// snapshot.
     pub fn take_rest(&mut self, id: LinkId) -> Bytes {
-        self.links.get_mut(&id).map(|link| link.inbound.take_rest()).unwrap_or_default()
+        self.links.get_mut(&id).map_or_default(|link| link.inbound.take_rest())
     }
 
     /// Reads the next frame of a connection.

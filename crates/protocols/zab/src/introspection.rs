@@ -42,8 +42,7 @@ impl Zab {
                 observers: learner_state
                     .observers
                     .as_ref()
-                    .map(|o| o.active_observers())
-                    .unwrap_or_default(),
+                    .map_or_default(|o| o.active_observers()),
                 ..looking
             },
             Role::Leading(leader_state) => {

@@ -107,7 +107,7 @@ fn to_gossip_member(view: &MemberView) -> GossipMember {
     let state = match view.state {
         MemberLiveness::Alive => MembershipState::Alive,
         MemberLiveness::Suspect => {
-            MembershipState::Suspect { by: by.map_or_else(String::new, |by| by.to_string()) }
+            MembershipState::Suspect { by: by.map_or_default(|by| by.to_string()) }
         }
         MemberLiveness::Dead => MembershipState::Failed,
         MemberLiveness::Left => MembershipState::Left,

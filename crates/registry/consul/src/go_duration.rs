@@ -6,7 +6,7 @@ use std::time::Duration;
 pub(crate) fn parse(text: &str) -> Option<i64> {
     let (sign, mut rest) = match text.strip_prefix('-') {
         Some(rest) => (-1, rest),
-        None => (1, text.strip_prefix('+').unwrap_or(text)),
+        None => (1, text.trim_prefix('+')),
     };
     if rest == "0" {
         return Some(0);

@@ -203,7 +203,7 @@ impl PathPattern {
                 _ => None,
             },
             PathPattern::Prefix(prefix) => path.strip_prefix(prefix),
-            PathPattern::Between(prefix, suffix) => path.strip_prefix(prefix)?.strip_suffix(suffix),
+            PathPattern::Between(prefix, suffix) => path.strip_circumfix(prefix, suffix),
             PathPattern::Subtree(root) => match path.strip_prefix(root)? {
                 "" => Some(""),
                 rest => rest.strip_prefix('/'),

@@ -32,7 +32,7 @@ impl Zone {
         if wire.len() + dc.len() > ZONE_MAX {
             return Err(InvalidSetting::Domain(domain.to_owned()));
         }
-        let domain = domain.strip_suffix('.').unwrap_or(domain).to_ascii_lowercase();
+        let domain = domain.trim_suffix('.').to_ascii_lowercase();
         Ok(Zone {
             labels: domain.split('.').map(str::to_owned).collect(),
             nodes: below("node"),
@@ -61,7 +61,7 @@ impl Zone {
 
 /// Encodes a host name in wire format. `None` if it is not a valid host name.
 pub(crate) fn encode_host_name(name: &str) -> Option<Vec<u8>> {
-    let name = name.strip_suffix('.').unwrap_or(name);
+    let name = name.trim_suffix('.');
     let mut wire = Vec::with_capacity(name.len() + 2);
     for part in name.split('.') {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'_';

@@ -78,11 +78,11 @@ fn grpc_status(headers: &HeaderMap) -> Option<Result<(), String>> {
         return Some(Ok(()));
     }
     let number = code.parse().ok().and_then(|code: usize| STATUS_CODE_NAMES.get(code));
-    let name = number.map(|name| format!(" ({name})")).unwrap_or_default();
+    let name = number.map_or_default(|name| format!(" ({name})"));
     let message = headers.get("grpc-message").and_then(|message| message.to_str().ok());
     let message = message.filter(|message| !message.is_empty());
     let message =
-        message.map(|message| format!(": {}", decode_for_display(message))).unwrap_or_default();
+        message.map_or_default(|message| format!(": {}", decode_for_display(message)));
     Some(Err(format!("gRPC status {code}{name}{message}")))
 }
 

@@ -234,7 +234,7 @@ impl NoteStore {
         session: &CausalSession,
     ) -> Result<RecordWrite, RegistrationError> {
         validate_note(subject, &note)?;
-        let mut record = self.subjects.get(subject).map(|e| e.visible.clone()).unwrap_or_default();
+        let mut record = self.subjects.get(subject).map_or_default(|e| e.visible.clone());
         record.siblings.put(self.actor, seen, note);
         record.dependencies.join(session);
         // Spellings that depended on each other would both stay hidden at an agent that has neither.

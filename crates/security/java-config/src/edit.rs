@@ -54,8 +54,8 @@ pub fn end_last_line(text: &mut Vec<u8>) {
     if !matches!(text.last(), None | Some(b'\n')) {
         text.push(b'\n');
     }
-    let line = text.strip_suffix(b"\n").unwrap_or(text);
-    let line = line.strip_suffix(b"\r").unwrap_or(line);
+    let line = text.trim_suffix(b"\n");
+    let line = line.trim_suffix(b"\r");
     let backslashes = line.iter().rev().take_while(|byte| **byte == b'\\').count();
     if backslashes % 2 == 1 {
         text.push(b'\n');

@@ -69,7 +69,7 @@ fn system_file() -> String {
 fn corrected_text(file: &str) -> Option<String> {
     let (mut corrected, mut is_first, mut differs) = (String::new(), true, false);
     for line in std::fs::read_to_string(file).ok()?.lines() {
-        let name = line.trim().strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+        let name = line.trim().strip_circumfix('[', ']');
         if let Some(header) = name.map(|name| format!("[{}]", name.trim().to_lowercase())) {
             differs |= header != if is_first { line.trim_end() } else { line.trim() };
             is_first = false;

@@ -27,7 +27,7 @@ pub fn replace_file(path: &Path, bytes: &[u8]) -> io::Result<()> {
     file.sync_all()?;
     fs::rename(&new, &path)?;
     // Fsync the directory, or a power loss could undo the rename.
-    let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+    let directory = path.parent().filter(|parent| !parent.is_empty());
     match OpenOptions::new().read(true).open(directory.unwrap_or(Path::new(".")))?.sync_all() {
         // Some file systems cannot fsync a directory.
         Err(error) if matches!(error.kind(), ErrorKind::InvalidInput | ErrorKind::Unsupported) => {

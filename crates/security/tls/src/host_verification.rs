@@ -142,9 +142,9 @@ fn common_name(certificate: &X509Certificate<'_>) -> Option<String> {
 
 fn matches_host_pattern(pattern: &str, host: &str) -> bool {
     let (pattern, host) = (pattern.to_ascii_lowercase(), host.to_ascii_lowercase());
-    let host = host.strip_suffix('.').unwrap_or(&host);
+    let host = host.trim_suffix('.');
     let Some((before, after)) = pattern.split_once('*') else { return pattern == host };
-    let rest = host.strip_prefix(before).and_then(|rest| rest.strip_suffix(after));
+    let rest = host.strip_circumfix(before, after);
     // A wildcard never matches an IP address.
     rest.is_some_and(|rest| !rest.contains('.')) && host.parse::<IpAddr>().is_err()
 }

@@ -113,7 +113,7 @@ fn resolve_password(password: &PasswordSource) -> Result<String, Error> {
             let bytes = read_file(path).map_err(|error| Error::file(path, error))?;
             let text = String::from_utf8(bytes)
                 .map_err(|_| Error::file(path, "the password is not valid UTF-8"))?;
-            Ok(text.strip_suffix('\n').unwrap_or(&text).to_owned())
+            Ok(text.trim_suffix('\n').to_owned())
         }
     }
 }

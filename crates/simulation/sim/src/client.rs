@@ -136,7 +136,7 @@ impl SimClient {
             bytes.extend(auth_frame("digest", credentials.as_bytes()));
         }
         let (credentials, is_excessive) =
-            self.greedy_state.as_mut().map(GreedyClient::draw_credentials).unwrap_or_default();
+            self.greedy_state.as_mut().map_or_default(GreedyClient::draw_credentials);
         self.has_excess_identities = is_excessive;
         for credentials in credentials {
             ids.push(("digest".into(), auth::digest_id(auth::DigestAlg::default(), &credentials)));

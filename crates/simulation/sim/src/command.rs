@@ -296,7 +296,7 @@ impl Arguments {
 }
 
 pub(crate) fn cli_value_name(value: &impl ValueEnum) -> String {
-    value.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+    value.to_possible_value().map_or_default(|value| value.get_name().to_owned())
 }
 
 #[allow(clippy::disallowed_types)] // the trace file is outside the simulation

@@ -121,7 +121,7 @@ impl GuardedCommand {
 }
 
 fn parse_node_path(text: &str) -> Result<String, &'static str> {
-    let path = if text == "/" { text } else { text.strip_suffix('/').unwrap_or(text) };
+    let path = if text == "/" { text } else { text.trim_suffix('/') };
     let is_valid = wire::validate_path(path).is_ok();
     is_valid.then(|| path.to_owned()).ok_or("expected the path of a node, such as /locks/report")
 }

@@ -108,7 +108,7 @@ pub(crate) async fn list_hosts(caller: &Caller<'_>, at: AgentSelector) -> Result
     let mut hosts: Vec<Host> = array_items(&nodes).map(host).collect();
     hosts.sort_by(|a, b| a.name.cmp(&b.name));
     let own = own_agents.into_iter().find(|(_, index)| *index == at.agent);
-    Ok(Hosts { own: own.map(|(name, _)| name).unwrap_or_default(), hosts })
+    Ok(Hosts { own: own.map_or_default(|(name, _)| name), hosts })
 }
 
 pub(crate) async fn host_detail(caller: &Caller<'_>, wanted: NameAtAgent) -> Result<HostDetail> {

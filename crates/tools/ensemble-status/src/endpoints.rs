@@ -134,7 +134,7 @@ async fn write_then_read(
     match stream.take(RESPONSE_BYTES_MAX as u64).read_to_end(&mut response).await {
         Err(error) if !ends.contains(&error.kind()) => Err(error),
         Ok(RESPONSE_BYTES_MAX) => Err(io::Error::other("the response exceeds 64 MiB")),
-        Ok(_) | Err(_) => Ok(String::from_utf8_lossy(&response).into_owned()),
+        Ok(_) | Err(_) => Ok(String::from_utf8_lossy_owned(response)),
     }
 }
 

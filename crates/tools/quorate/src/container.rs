@@ -212,7 +212,7 @@ pub(crate) fn with_directories_below_root(
 }
 
 fn exists_only_below_root(path: &Path) -> bool {
-    !path.as_os_str().is_empty() && !path.exists() && Path::new("/").join(path).exists()
+    !path.is_empty() && !path.exists() && Path::new("/").join(path).exists()
 }
 
 /// Whether this is the working directory of some version of the official image.

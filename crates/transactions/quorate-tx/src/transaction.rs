@@ -87,8 +87,7 @@ impl Transaction {
     pub fn id(&self) -> String {
         self.inner
             .as_ref()
-            .map(|transaction| show_id(transaction.in_progress.id))
-            .unwrap_or_default()
+            .map_or_default(|transaction| show_id(transaction.in_progress.id))
     }
 
     /// The connection of this transaction to a database. The first call begins a branch there, and

@@ -210,7 +210,7 @@ impl TccStep {
     /// The part of its service that this call goes to.
     #[must_use]
     pub fn route(&self, action: StepAction) -> RouteId {
-        self.request(action).map(|request| RouteId::of(&request.url)).unwrap_or_default()
+        self.request(action).map_or_default(|request| RouteId::of(&request.url))
     }
 
     /// The place of this call among those that wait for its service: the number of its failures.

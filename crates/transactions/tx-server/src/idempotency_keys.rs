@@ -70,7 +70,7 @@ impl IdempotencyKeyStore {
 
     /// The data of a key that is kept for `time` longer than usual.
     pub(crate) fn encode_value(&self, id: &str, time: Duration, reason: Option<&str>) -> String {
-        let reason = reason.map(|reason| format!(" {reason}")).unwrap_or_default();
+        let reason = reason.map_or_default(|reason| format!(" {reason}"));
         format!("{id} {}{reason}", (time + self.retention).as_millis())
     }
 

@@ -227,7 +227,7 @@ pub(crate) const PROPERTY_PREFIX: &str = "zookeeper.";
 /// Returns the known key most similar to a misspelt one, if any is close enough.
 #[must_use]
 pub fn nearest(written: &str) -> Option<&'static KeyDefinition> {
-    let bare = written.strip_prefix(PROPERTY_PREFIX).unwrap_or(written).to_ascii_lowercase();
+    let bare = written.trim_prefix(PROPERTY_PREFIX).to_ascii_lowercase();
     let reach = (bare.chars().count() / 3).min(NEAR_EDITS_MAX);
     all()
         .filter(|key| !key.name.ends_with(".*") && bare.len().abs_diff(key.name.len()) <= reach)
@@ -245,7 +245,7 @@ pub fn describe() -> String {
         text.push_str(&format!("{}\n", group.title));
         for key in group.rows {
             let (name, kind) = (key.name, key.kind.describe());
-            let flag = key.system_property().map_or(String::new(), |flag| format!(" (-D{flag})"));
+            let flag = key.system_property().map_or_default(|flag| format!(" (-D{flag})"));
             text.push_str(&format!("  {name}{flag}: {kind}; {}\n", key.fallback.describe()));
             text.push_str(&format!("      {}. {}.\n", key.help, key.support_status()));
         }
@@ -379,7 +379,7 @@ impl DefaultValue {
 impl KeySupport {
     fn describe(self) -> String {
         let unless_text =
-            |unless: Option<&str>| unless.map_or(String::new(), |value| format!(" unless {value}"));
+            |unless: Option<&str>| unless.map_or_default(|value| format!(" unless {value}"));
         match self {
             Self::Honoured => "Honoured".to_owned(),
             Self::Inert(reason) => format!("Accepted without effect: {reason}"),

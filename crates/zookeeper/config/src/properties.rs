@@ -114,7 +114,7 @@ pub fn without_secrets(bytes: &[u8]) -> String {
         return error.to_string();
     }
     let shown = without_entries(&java_config::for_zookeeper(bytes), is_secret);
-    String::from_utf8_lossy(&shown).into_owned()
+    String::from_utf8_lossy_owned(shown)
 }
 
 /// Finds the first line that a trailing backslash has probably joined to the previous line by

@@ -154,7 +154,7 @@ impl ResolvedSettings {
             if let Some((_, earlier)) = holding.insert(canonical.to_owned(), (key, setting)) {
                 let is_same = earlier.value == setting.value;
                 if is_membership_key(key) && !is_same {
-                    let before = earlier.at.line.map_or(String::new(), |n| format!(" in line {n}"));
+                    let before = earlier.at.line.map_or_default(|n| format!(" in line {n}"));
                     let wrong = format!("already set{before} to a different value");
                     self.reject_entry(key, setting, wrong, "one line per key".to_owned());
                     continue;
@@ -297,7 +297,7 @@ impl ResolvedSettings {
             }
             KeySupport::Refused { unless, .. } if expected(unless) => true,
             KeySupport::Refused { reason, unless } => {
-                let other = unless.map_or(String::new(), |value| format!("{value}, or "));
+                let other = unless.map_or_default(|value| format!("{value}, or "));
                 self.reject_unsupported(key, setting, reason, format!("{other}omit the key"));
                 self.defer_ensemble_error(key, setting);
                 false

@@ -152,7 +152,7 @@ fn parse_int(key: &KeyDefinition, text: &str) -> Option<(i64, Option<&'static st
 pub fn parse_size(text: &str) -> Option<i64> {
     let digits = text.trim_end_matches(|c: char| c.is_ascii_alphabetic());
     let suffix = text[digits.len()..].to_ascii_lowercase();
-    let power = match suffix.strip_suffix('b').unwrap_or(&suffix) {
+    let power = match suffix.trim_suffix('b') {
         "" => 0,
         "k" | "ki" => 10,
         "m" | "mi" => 20,

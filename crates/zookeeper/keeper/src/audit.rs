@@ -251,7 +251,7 @@ fn decode_details(op: OpCode, mut body: Reader<'_>) -> Option<AuditDetails> {
         Operation::SetData => Some(of_path(&SetDataRequest::decode(&mut body).ok()?.path)),
         Operation::SetAcl => {
             let request = SetAclRequest::decode(&mut body).ok()?;
-            let acl = request.acl.map(|acl| acl_text(&acl)).unwrap_or_default();
+            let acl = request.acl.map_or_default(|acl| acl_text(&acl));
             Some(AuditDetails { acl: Some(acl), ..of_path(&request.path) })
         }
         // A multi that cannot be decoded is still recorded, as a failure.

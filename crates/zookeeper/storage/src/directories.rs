@@ -15,7 +15,7 @@ use std::path::Path;
 /// [`Error::Io`].
 pub fn make_dir<D: Disk>(disk: &D, dir: &Path) -> Result<(), Error> {
     let mut missing = Vec::new();
-    for ancestor in dir.ancestors().filter(|ancestor| !ancestor.as_os_str().is_empty()) {
+    for ancestor in dir.ancestors().filter(|ancestor| !ancestor.is_empty()) {
         if disk.exists(ancestor).at(ancestor)? {
             if !missing.is_empty() {
                 // The process that created this directory may have died before it synced the
@@ -41,7 +41,7 @@ pub fn make_dir<D: Disk>(disk: &D, dir: &Path) -> Result<(), Error> {
 pub(crate) fn sync_parent_dir<D: Disk>(disk: &D, dir: &Path) -> Result<(), Error> {
     let Some(parent) = dir.parent() else { return Ok(()) };
     // A relative path begins in the working directory.
-    let parent = if parent.as_os_str().is_empty() { Path::new(".") } else { parent };
+    let parent = if parent.is_empty() { Path::new(".") } else { parent };
     match disk.sync_dir(parent) {
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
         other => other.at(parent),

@@ -134,7 +134,7 @@ pub fn write_bytes<D: Disk>(disk: &D, path: &Path, bytes: Option<&[u8]>) -> Resu
     }
     let dir = path.parent().unwrap_or(Path::new("/"));
     // A bare file name is relative to the working directory.
-    let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
+    let dir = if dir.is_empty() { Path::new(".") } else { dir };
     disk.sync_dir(dir).at(dir)
 }
 

@@ -87,7 +87,7 @@ impl AutoDeleteIndexes {
             count: owned.nodes.len(),
             bytes: owned.path_bytes,
         };
-        self.by_session.get(&session).map(usage).unwrap_or_default()
+        self.by_session.get(&session).map_or_default(usage)
     }
 
     /// The usage of all sessions, and the number of sessions that have ephemeral nodes.

@@ -34,7 +34,7 @@ impl PartialBackupMarker {
     pub fn from_acl(list: &[Acl]) -> PartialBackupMarker {
         let path = |scheme: &str| {
             let entry = list.iter().find(|entry| entry.id.scheme == scheme);
-            entry.map(|entry| entry.id.id.clone()).unwrap_or_default()
+            entry.map_or_default(|entry| entry.id.id.clone())
         };
         PartialBackupMarker { chroot: path(CHROOT_SCHEME), top: path(PATH_SCHEME) }
     }

@@ -135,7 +135,7 @@ fn causes_are_named(dir: &Path) -> Result<()> {
                 server.accept(socket, address.ip()).await.map(drop)
             })
         });
-        let refusal = refusal.err().map(|error| error.to_string()).unwrap_or_default();
+        let refusal = refusal.err().map_or_default(|error| error.to_string());
         ensure!(refusal.contains(cause), "{name}: {refusal:?} lacks {cause:?}");
     }
     Ok(())

@@ -43,7 +43,7 @@ fn ask(server: &Path, client: &Path) -> Result<(String, String)> {
     while answer.is_empty() && !server.log_tail().contains(REFUSED) && Instant::now() < deadline {
         thread::sleep(Duration::from_millis(20));
     }
-    Ok((String::from_utf8_lossy(&answer).into_owned(), server.log_tail()))
+    Ok((String::from_utf8_lossy_owned(answer), server.log_tail()))
 }
 
 #[test]

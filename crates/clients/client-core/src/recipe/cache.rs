@@ -371,7 +371,7 @@ impl Cache {
             update_cached_node(&mut self.nodes, path, state, changes);
         }
         there.sort_by_key(|(path, state)| {
-            let stat = state.as_ref().map(|node| node.stat).unwrap_or_default();
+            let stat = state.as_ref().map_or_default(|node| node.stat);
             let old = self.nodes.get(path);
             let is_new = old.is_none_or(|old| old.stat.czxid != stat.czxid);
             if is_new { stat.czxid } else { stat.mzxid }

@@ -90,7 +90,7 @@ impl ServiceDiscovery {
         let mut instance = instance.clone();
         if instance.registration_time_ms == 0 {
             let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-            let ms = now.map(|now| now.as_millis()).unwrap_or_default();
+            let ms = now.map_or_default(|now| now.as_millis());
             instance.registration_time_ms = i64::try_from(ms).unwrap_or_default();
         }
         let path = format!("{}/{}", self.service_path(&instance.name), instance.id);

@@ -175,7 +175,7 @@ impl UriSpec {
         for piece in text.split_inclusive(['{', '}']) {
             let (value, variable) = match piece.strip_suffix('}') {
                 Some(name) => (name.trim(), true),
-                None => (piece.strip_suffix('{').unwrap_or(piece), false),
+                None => (piece.trim_suffix('{'), false),
             };
             if !value.is_empty() {
                 parts.push(UriPart { value: value.to_owned(), variable });

@@ -18,7 +18,7 @@ impl HostPort {
         let wrong = || "the address must be HOST:PORT".to_owned();
         let (host, port) = text.rsplit_once(':').ok_or_else(wrong)?;
         let port = port.parse().map_err(|_| wrong())?;
-        let host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+        let host = match host.strip_circumfix('[', ']') {
             Some(host) => host,
             None if host.contains(':') => return Err(wrong()),
             None if host.is_empty() => "localhost",

@@ -15,7 +15,7 @@ pub async fn read_body_prefix(mut body: Incoming, bytes_max: usize, end: Instant
             bytes.extend_from_slice(&data[..data.len().min(room)]);
         }
     }
-    String::from_utf8_lossy(&bytes).into_owned()
+    String::from_utf8_lossy_owned(bytes)
 }
 
 /// Reads a whole body. Returns its start, as text, and whether it contains each word.
@@ -41,7 +41,7 @@ pub(crate) async fn search_body<const N: usize>(
             *is_found |= text.contains(word);
         }
     }
-    Ok((String::from_utf8_lossy(&start).into_owned(), found))
+    Ok((String::from_utf8_lossy_owned(start), found))
 }
 
 /// Formats an error with its cause, because hyper's own message says little.

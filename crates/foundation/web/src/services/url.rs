@@ -52,7 +52,7 @@ impl RequestUrl {
             address: HostPort { host: bare.to_owned(), port },
             host: if port == usual { name.to_owned() } else { format!("{name}:{port}") },
             path: if uri.path().is_empty() { "/".to_owned() } else { uri.path().to_owned() },
-            query: uri.query().map(|query| format!("?{query}")).unwrap_or_default(),
+            query: uri.query().map_or_default(|query| format!("?{query}")),
             user: authority.as_str().rsplit_once('@').map(|(user, _)| user.to_owned()),
         })
     }

@@ -90,7 +90,7 @@ pub(super) fn parse_address(host: &str, port: u16) -> Option<Address> {
 /// The host without brackets. IPv6 is expanded to the long form, except that IPv4-mapped addresses
 /// become IPv4.
 fn unbracketed_host(host: &str) -> String {
-    let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
+    let host = host.strip_circumfix('[', ']').unwrap_or(host);
     let Ok(ip) = host.parse::<Ipv6Addr>() else { return host.to_owned() };
     if let Some(ip) = ip.to_ipv4_mapped() {
         return ip.to_string();

@@ -41,7 +41,7 @@ fn a_lost_member_does_not_stand_for_election() {
 fn an_unrecoverable_log_is_refused_with_its_reason() {
     let reason = |slots| {
         let raft = recover(&[1], PersistedState { slots, term: 1, ..PersistedState::default() });
-        raft.err().map(|error| error.to_string()).unwrap_or_default()
+        raft.err().map_or_default(|error| error.to_string())
     };
     let slot = |index, period| {
         let (at, kind, body) = (Zxid(0), SlotKind::Empty, bytes::Bytes::new());

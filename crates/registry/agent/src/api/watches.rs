@@ -131,7 +131,7 @@ fn request_target(watch: &WatchConfig) -> String {
 /// The JSON for the handler. A key watch passes one object instead of a list. If no key is found,
 /// the result is `null`.
 fn handler_payload(kind: &WatchKind, body: &str) -> String {
-    let entry = body.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+    let entry = body.strip_circumfix('[', ']');
     let json = entry.filter(|_| matches!(kind, WatchKind::Key(_))).unwrap_or(body);
     format!("{}\n", if json.is_empty() { "null" } else { json })
 }

@@ -54,7 +54,7 @@ impl<'a> ConfigField<'a> {
 
     pub(crate) fn integer(&self, min: i64, max: i64) -> Result<i64, ConfigDiagnostic> {
         let text = self.text().unwrap_or_default();
-        let number = parse_integer(text.strip_suffix(".0").unwrap_or(text));
+        let number = parse_integer(text.trim_suffix(".0"));
         let number = number.filter(|number| (min..=max).contains(number));
         number.ok_or_else(|| self.message(&format!("expected an integer from {min} to {max}")))
     }

@@ -210,7 +210,7 @@ fn expand_and_split(
 }
 
 fn parse_ip(field: &ConfigField<'_>, word: &str) -> Result<IpAddr, ConfigDiagnostic> {
-    let bare = word.strip_prefix('[').and_then(|word| word.strip_suffix(']')).unwrap_or(word);
+    let bare = word.strip_circumfix('[', ']').unwrap_or(word);
     bare.parse().map_err(|_| field.message(&format!("{word:?} is not an IP address")))
 }
 

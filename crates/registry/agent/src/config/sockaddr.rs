@@ -22,8 +22,8 @@ pub(crate) fn expand_templates(mut text: &str, host: &HostEnvironment) -> Result
         let (action, after) = rest.split_once("}}").ok_or("`{{` is not closed")?;
         out += if action.starts_with("- ") { before.trim_end() } else { before };
         text = if action.ends_with(" -") { after.trim_start() } else { after };
-        let action = action.strip_prefix("- ").unwrap_or(action);
-        out += &eval_pipeline(action.strip_suffix(" -").unwrap_or(action), host)?;
+        let action = action.trim_prefix("- ");
+        out += &eval_pipeline(action.trim_suffix(" -"), host)?;
     }
     Ok(out + text)
 }

@@ -169,7 +169,7 @@ impl AgentConfigSources {
             // The image expects a whole flag in the variable, such as `-bind=10.0.0.1`.
             if let Some(value) = env(variable) {
                 let value = value.trim_start_matches('-');
-                let value = value.strip_prefix(flag).unwrap_or(value);
+                let value = value.trim_prefix(flag);
                 self.set_flag(variable, flag, value.trim_start_matches(['=', ' ']))?;
             } else if let Some(name) = env(&by_interface) {
                 let template = format!(
@@ -284,7 +284,7 @@ pub fn flag_takes_next_argument(arg: impl AsRef<OsStr>) -> bool {
 /// Splits a flag into its name and the value after `=`.
 fn split_flag(arg: &OsStr) -> Option<(&str, Option<&str>)> {
     let flag = arg.to_str()?.strip_prefix('-')?;
-    let flag = flag.strip_prefix('-').unwrap_or(flag);
+    let flag = flag.trim_prefix('-');
     Some(flag.split_once('=').map_or((flag, None), |(name, value)| (name, Some(value))))
 }
 

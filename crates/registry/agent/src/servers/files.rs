@@ -303,7 +303,7 @@ fn server_lines(config: &str) -> String {
 
 fn absolute_paths(store: Option<KeyOrTrustStore>) -> io::Result<String> {
     let mut paths = Vec::new();
-    for path in store.map(|it| it.path).unwrap_or_default().to_string_lossy().split(',') {
+    for path in store.map_or_default(|it| it.path).to_string_lossy().split(',') {
         paths.push(std::path::absolute(path)?.display().to_string());
     }
     Ok(paths.join(","))

@@ -145,7 +145,7 @@ fn revocation_status(
     let value = match &response.state {
         CertStatus::Good(_) => RevocationStatus::Good,
         CertStatus::Revoked(RevokedInfo { since, reason }) => {
-            let reason = reason.map(|reason| format!(" ({reason:?})")).unwrap_or_default();
+            let reason = reason.map_or_default(|reason| format!(" ({reason:?})"));
             RevocationStatus::Revoked(format!("{}{reason}", since.to_date_time()))
         }
         CertStatus::Unknown(_) => return Err("it does not know the certificate".to_owned()),

@@ -186,7 +186,7 @@ impl RegistryWorkload {
             let found = query_registry(cluster, at, |registry| {
                 let wrong = truth.iter().find(|(name, address, status)| {
                     let instances =
-                        registry.node(name).1.map(|host| host.instances).unwrap_or_default();
+                        registry.node(name).1.map_or_default(|host| host.instances);
                     instances
                         .iter()
                         .filter(|it| it.owner != API_OWNER)

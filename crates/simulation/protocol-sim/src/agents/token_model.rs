@@ -93,7 +93,7 @@ impl AclIntent {
             pick(self.roles.keys().copied().collect()),
         );
         let links = |number: Option<u64>| {
-            number.map_or(String::new(), |number| format!(r#"{{"ID":"{}"}}"#, record_id(number)))
+            number.map_or_default(|number| format!(r#"{{"ID":"{}"}}"#, record_id(number)))
         };
         let named = format!(r#""ID":"{}","Name":"n{number}""#, record_id(number));
         let fields = match kind {

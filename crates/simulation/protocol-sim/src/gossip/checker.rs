@@ -57,7 +57,7 @@ impl Checker {
     /// Checks all members that have had an input.
     pub(crate) fn check_members_with_input(&mut self, cluster: &mut GossipCluster) {
         let mut touched =
-            cluster.members_with_input.as_mut().map(std::mem::take).unwrap_or_default();
+            cluster.members_with_input.as_mut().map_or_default(std::mem::take);
         touched.sort();
         touched.dedup();
         for host in touched {
@@ -80,7 +80,7 @@ impl Checker {
             self.record_violation("G7", format!("health {}", swim.local_health()));
         }
         let before = self.peer_views.remove(&host).filter(|(known, _)| *known == life);
-        let before = before.map(|(_, views)| views).unwrap_or_default();
+        let before = before.map_or_default(|(_, views)| views);
         let mut views = BTreeMap::new();
         for seen in swim.members() {
             let version = (seen.record.generation, seen.record.incarnation);

@@ -46,7 +46,7 @@ pub fn summary(result: &MeasurementResult) -> String {
         &format!(
             "CPU per million operations: client {:.2} s{}",
             result.client_cpu_s_per_million,
-            result.server_cpu_s_per_million.map_or(String::new(), |s| format!(", server {s:.2} s")),
+            result.server_cpu_s_per_million.map_or_default(|s| format!(", server {s:.2} s")),
         ),
     );
     for usage in &result.servers {

@@ -61,7 +61,7 @@ impl BackupDestination {
             (path, None)
         } else {
             ensure!(!path.exists(), "{}: already exists: choose another name", path.display());
-            let parent = path.parent().filter(|dir| !dir.as_os_str().is_empty());
+            let parent = path.parent().filter(|dir| !dir.is_empty());
             (parent.unwrap_or(Path::new(".")), Some(path.to_owned()))
         };
         Ok(BackupDestination { temp_dir: create_temp_dir(dir)?, dir: dir.to_owned(), name })

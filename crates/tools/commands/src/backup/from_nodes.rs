@@ -58,7 +58,7 @@ fn paths_with_ancestors(nodes: &NodesByPath) -> BTreeSet<&str> {
     let mut paths: BTreeSet<&str> = nodes.keys().map(String::as_str).collect();
     paths.extend(["/", "/zookeeper", "/zookeeper/config", "/zookeeper/quota"]);
     // The subtree was read completely, so only the ancestors of its root can be missing.
-    let top = nodes.keys().find(|path| *path != "/").map(String::as_str).unwrap_or_default();
+    let top = nodes.keys().find(|path| *path != "/").map_or_default(String::as_str);
     paths.extend(top.match_indices('/').skip(1).map(|(at, _)| &top[..at]));
     paths
 }

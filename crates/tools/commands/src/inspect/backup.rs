@@ -24,7 +24,7 @@ fn copy_to(mut copy: File, from: &Path, to: &Path) -> Result<()> {
     let context = || format!("backup to {}", to.display());
     io::copy(&mut File::open(from)?, &mut copy).with_context(context)?;
     copy.sync_all().with_context(context)?;
-    let dir = to.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let dir = to.parent().filter(|dir| !dir.is_empty()).unwrap_or(Path::new("."));
     File::open(dir)?.sync_all().with_context(context)?;
     if !have_same_content(from, to).with_context(context)? {
         bail!("{}: the backup differs from the original; nothing was changed", to.display());

@@ -51,7 +51,7 @@ impl InspectionDisk {
             .strip_prefix("log.")
             .is_some_and(|hex| !hex.is_empty() && i64::from_str_radix(hex, 16).is_ok());
         let name = if is_log { own } else { "log.0" }.to_owned();
-        let dir = path.parent().map(Path::to_owned).unwrap_or_default();
+        let dir = path.parent().map_or_default(Path::to_owned);
         let view = Some(Arc::new(LogFileAlias { path: path.to_owned(), name }));
         (InspectionDisk { is_writable: false, only: view }, dir)
     }

@@ -179,7 +179,7 @@ pub(crate) fn repair(
     backup: Option<&Path>,
     out: &mut dyn Write,
 ) -> Result<InspectionResult> {
-    let parent = path.parent().filter(|dir| !dir.as_os_str().is_empty());
+    let parent = path.parent().filter(|dir| !dir.is_empty());
     let dir = parent.unwrap_or(Path::new("."));
     let scan = read_journal(&InspectionDisk::read_only(), dir, None, |_| {})?;
     let Some(torn) = scan.torn else { return report_nothing_to_repair(path, out) };

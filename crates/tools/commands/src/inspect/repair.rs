@@ -172,7 +172,7 @@ fn count_records_after(path: &Path, zxid: Zxid) -> Result<Option<u64>> {
 
 /// Logs and snapshots in the same directory that begin after `zxid`.
 fn later_files(path: &Path, zxid: Zxid) -> Result<Vec<PathBuf>> {
-    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let dir = path.parent().filter(|dir| !dir.is_empty()).unwrap_or(Path::new("."));
     let disk = InspectionDisk::read_only();
     let logs = list_logs(&disk, dir)?.into_iter().map(|log| (log.first, log.path));
     let snapshots = list_snapshots(&disk, dir)?.into_iter().map(|file| (file.zxid, file.path));

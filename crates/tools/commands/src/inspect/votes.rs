@@ -227,10 +227,10 @@ pub(crate) fn describe_base(base: &LogBase) -> Option<String> {
     };
     let (index, at) = (base.index, delivery.at);
     let origin =
-        delivery.origin.map_or_else(String::new, |ballot| format!(", proposed in {ballot}"));
+        delivery.origin.map_or_default(|ballot| format!(", proposed in {ballot}"));
     let voters = ids(&mut members.configuration.voters());
     let learners = Some(ids(&mut members.configuration.learners())).filter(|ids| !ids.is_empty());
-    let learners = learners.map_or_else(String::new, |ids| format!(", learners {ids}"));
+    let learners = learners.map_or_default(|ids| format!(", learners {ids}"));
     let accept = members.accept_size();
     Some(format!(
         "{index}, after slot {slot}{origin}, zxid {at}, voters {voters}, of which {accept} accept \

@@ -87,8 +87,7 @@ impl Completer for TabCompleter {
             }
             CompletionKind::Flag(command, prefix) => {
                 let flags = command_table::find_command(command)
-                    .map(|command| command.flags)
-                    .unwrap_or_default();
+                    .map_or_default(|command| command.flags);
                 let names = flags.iter().map(|flag| format!("-{} ", flag.name));
                 names.filter(|name| name.starts_with(prefix)).collect()
             }

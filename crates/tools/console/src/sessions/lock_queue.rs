@@ -116,7 +116,7 @@ fn recipe_of(prefix: &str) -> Option<LockRecipe> {
     let ends_with_word =
         |word| prefix.strip_suffix(word).is_some_and(|id| id.is_empty() || id.ends_with('-'));
     // Java writes the session id in decimal with a sign, and C in hexadecimal.
-    let session = prefix.strip_prefix("x-").and_then(|rest| rest.strip_suffix('-'));
+    let session = prefix.strip_circumfix("x-", '-');
     let is_session = |id: &str| id.parse::<i64>().is_ok() || u64::from_str_radix(id, 16).is_ok();
     Some(match () {
         () if prefix.ends_with("__lock__") || prefix.ends_with("__rlock__") => LockRecipe::Kazoo,

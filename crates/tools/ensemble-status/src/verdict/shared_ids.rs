@@ -32,7 +32,7 @@ pub(super) fn shared_id_messages(state: &MonitorState) -> Vec<String> {
     for (id, servers) in shared_ids(state) {
         let places = Vec::from_iter(servers.iter().map(|server| describe_server(server, id)));
         let listed = leader.and_then(|leader| listed_address(&leader.status, id));
-        let listed = listed.map(|it| format!(" The leader lists it at {it}.")).unwrap_or_default();
+        let listed = listed.map_or_default(|it| format!(" The leader lists it at {it}."));
         messages.push(format!(
             "Several servers run as member {id}, and disturb each other: {}.{listed} Stop the host \
              that was replaced and disable its service, or correct the myid that is wrong.",

@@ -109,7 +109,7 @@ fn member_state(
         zxid: row.zxid,
         can_stop: row.may_restart,
         reason: row.restart_advice,
-        refusals: report.map(|report| report.status.refusals.clone()).unwrap_or_default(),
+        refusals: report.map_or_default(|report| report.status.refusals.clone()),
     }
 }
 

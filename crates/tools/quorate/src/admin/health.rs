@@ -36,7 +36,7 @@ pub(crate) fn readiness_probe(server_ref: &ServerRef) -> Response {
     match server_ref.handle().map(server::ServerHandle::health) {
         None => text_response(StatusCode::SERVICE_UNAVAILABLE, &server_ref.down_reason()),
         Some(Health::Serving(mode)) => {
-            let alarms = server_ref.handle().map(server::ServerHandle::alarms).unwrap_or_default();
+            let alarms = server_ref.handle().map_or_default(server::ServerHandle::alarms);
             let mut parts = vec![format!("serving clients; server state: {}", mode.name())];
             parts.extend(alarms.iter().map(ToString::to_string));
             text_response(StatusCode::OK, &parts.join("; "))

@@ -126,7 +126,7 @@ async fn handle_command(
         return response.with_headers(vec![(header::ALLOW, allowed.to_owned())]).into_response();
     }
     let parameters = Query::<Vec<(String, String)>>::try_from_uri(request.uri());
-    let parameters = parameters.map(|Query(all)| all).unwrap_or_default();
+    let parameters = parameters.map_or_default(|Query(all)| all);
     execute_command(state, command, parameters, asker, request.into_body()).await
 }
 

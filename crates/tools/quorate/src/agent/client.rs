@@ -328,7 +328,7 @@ fn print_instance_explanations(
             escape_unprintable(&address)
         )?;
         for reason in reasons {
-            let since = reason.for_seconds.map_or_else(String::new, |s| format!(", for {s} s"));
+            let since = reason.for_seconds.map_or_default(|s| format!(", for {s} s"));
             writeln!(
                 out,
                 "  {} says{since}: {}",

@@ -32,7 +32,7 @@ where
         write!(writer, "{} ", ZonedDateTime::now().strftime("%Y-%m-%d %H:%M:%S,%3f"))?;
         match self {
             ZooKeeperLayout::Server { id } => {
-                let id = id.map(|id| id.to_string()).unwrap_or_default();
+                let id = id.map_or_default(|id| id.to_string());
                 let thread = std::thread::current();
                 let thread = thread.name().unwrap_or("unnamed");
                 // Parsers take the last colon as the end of the thread's name.

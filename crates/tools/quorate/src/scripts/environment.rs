@@ -73,7 +73,7 @@ fn non_empty_variable(scripts: &[ScriptFile], name: &str) -> Option<String> {
 fn script_dir(called: &Path) -> PathBuf {
     let path = std::env::var_os("PATH").unwrap_or_default();
     let found = match called.parent() {
-        Some(parent) if !parent.as_os_str().is_empty() => Some(parent.to_owned()),
+        Some(parent) if !parent.is_empty() => Some(parent.to_owned()),
         _ => std::env::split_paths(&path).find(|directory| directory.join(called).is_file()),
     };
     let directory = found.unwrap_or_else(|| PathBuf::from("."));

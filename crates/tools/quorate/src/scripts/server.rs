@@ -211,7 +211,7 @@ impl ServerControl {
         match answer.as_deref().unwrap_or_default().lines().find(is_mode) {
             Some(mode) => print_and_succeed(mode),
             None => {
-                let cause = answer.err().map(|cause| format!("\n{cause}")).unwrap_or_default();
+                let cause = answer.err().map_or_default(|cause| format!("\n{cause}"));
                 println!("Error contacting service. It is probably not running.{cause}");
                 ScriptOutcome::Done(1)
             }

@@ -46,7 +46,7 @@ async fn send_srvr(mut stream: impl AsyncRead + AsyncWrite + Unpin) -> io::Resul
         Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => return Err(error),
         Ok(_) | Err(_) => {}
     }
-    Ok(String::from_utf8_lossy(&answer).into_owned())
+    Ok(String::from_utf8_lossy_owned(answer))
 }
 
 const WITHOUT_TLS: &str = "this port accepts only TLS: CLIENT_JVMFLAGS must have \

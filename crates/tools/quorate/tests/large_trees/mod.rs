@@ -26,7 +26,7 @@ fn fill(server: &ServerProcess, parent: &str, count: usize, size: usize) {
 
 fn stdout(output: Output) -> String {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    String::from_utf8_lossy(&output.stdout).into_owned()
+    String::from_utf8_lossy_owned(output.stdout)
 }
 
 #[test]

@@ -59,7 +59,7 @@ impl DatabaseDriver for MariaDbDriver {
     ) -> BoxFuture<'a, Result<TextRows, DatabaseError>> {
         let text = |value| {
             let Value::Bytes(bytes) = value else { return String::new() };
-            String::from_utf8_lossy(&bytes).into_owned()
+            String::from_utf8_lossy_owned(bytes)
         };
         let run = async move {
             let (mut results, mut rows) = (connection.conn.query_iter(sql).await?, Vec::new());

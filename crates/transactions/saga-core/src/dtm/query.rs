@@ -26,7 +26,7 @@ pub fn describe(gid: &str, record: &SagaRecord) -> Value {
             transaction[name] = text.into();
         }
     }
-    let branches = saga.map(|saga| describe_branches(gid, mode, saga)).unwrap_or_default();
+    let branches = saga.map_or_default(|saga| describe_branches(gid, mode, saga));
     json!({ "transaction": transaction, "branches": branches })
 }
 

@@ -141,7 +141,7 @@ impl SagaTask {
         if demand.has_own_work(now_ms()) {
             return true;
         }
-        let service = demand.calls.first().map(|call| call.service.clone()).unwrap_or_default();
+        let service = demand.calls.first().map_or_default(|call| call.service.clone());
         self.kept_driver = self.runner.scheduler().keep_driver(service);
         self.kept_driver.is_some()
     }

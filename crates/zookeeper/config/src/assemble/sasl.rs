@@ -70,7 +70,7 @@ fn read_jaas_file(
     // file. Strip both.
     let path = path.trim_start_matches('=');
     let path =
-        path.strip_prefix("file:").map_or(path, |path| path.strip_prefix("//").unwrap_or(path));
+        path.strip_prefix("file:").map_or(path, |path| path.trim_prefix("//"));
     let bytes = (outside.read)(&PathBuf::from(path));
     let bytes = bytes.and_then(|bytes| bytes.ok_or_else(|| "no such file".to_owned()));
     let text = bytes.and_then(|bytes| match text_files::decode_lossy(&bytes) {
@@ -137,7 +137,7 @@ fn build_kerberos(settings: &ResolvedSettings, file: &JaasFile) -> Option<Client
     let realm = option("principal").and_then(|principal| principal.rsplit_once('@'));
     Some(ClientKerberosConfig {
         keytab: option("keyTab").map(PathBuf::from),
-        realm: realm.map(|(_, realm)| realm.to_owned()).unwrap_or_default(),
+        realm: realm.map_or_default(|(_, realm)| realm.to_owned()),
         rules: settings.text("security.auth_to_local").unwrap_or_default(),
         removes_host: settings.bool("kerberos.removeHostFromPrincipal"),
         removes_realm: settings.bool("kerberos.removeRealmFromPrincipal"),

@@ -127,7 +127,7 @@ impl<'a> ScriptEvaluator<'a> {
     fn evaluate_command(&mut self, command: &ShellCommand) {
         let words = self.strip_keywords(&command.words);
         let is_certain = self.depth == 0 && !command.is_joined;
-        let name = words.first().map(literal_text).unwrap_or_default();
+        let name = words.first().map_or_default(literal_text);
         let declares = matches!(name, "export" | "declare" | "typeset" | "readonly");
         let assigned = &words[usize::from(declares).min(words.len())..];
         if let Some(file) = command.output_files.iter().find(|file| !is_device(file)) {

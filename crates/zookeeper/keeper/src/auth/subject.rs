@@ -85,7 +85,7 @@ fn skip_hex_value(text: &str) -> Option<&str> {
 
 fn is_keyword(text: &str) -> bool {
     let text = text.to_ascii_uppercase();
-    let number = text.strip_prefix("OID.").unwrap_or(&text);
+    let number = text.trim_prefix("OID.");
     ATTRIBUTE_KEYWORDS.contains(&text.as_str()) || is_object_identifier(number)
 }
 

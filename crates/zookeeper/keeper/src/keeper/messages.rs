@@ -164,7 +164,7 @@ impl Primary {
                     out.reads.push(self.inflight.syncs.queue_read_index(from, question));
                     return Ok(());
                 }
-                let ids = packet.auth_ids.map(|ids| ids.to_vec()).unwrap_or_default();
+                let ids = packet.auth_ids.map_or_default(|ids| ids.to_vec());
                 self.handle_forwarded_request(
                     state,
                     from,

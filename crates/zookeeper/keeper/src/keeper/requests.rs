@@ -133,7 +133,7 @@ impl Keeper {
     /// The transactions since the last call, in their order. None are kept before
     /// [`Keeper::keep_transactions`].
     pub fn take_transactions(&mut self) -> Vec<(Zxid, ItemBytes)> {
-        self.executed.kept.as_mut().map(std::mem::take).unwrap_or_default()
+        self.executed.kept.as_mut().map_or_default(std::mem::take)
     }
 
     /// Takes the membership that a reconfiguration has set since the last call, with its position.

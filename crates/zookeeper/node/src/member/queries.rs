@@ -38,7 +38,7 @@ impl<S: SharedTreeAccess> Member<S> {
 
     /// With Totem over UDP, the paths on which this member's datagrams do not reach a peer.
     pub fn broken_udp_paths(&self) -> Vec<(NodeId, totem::replica::UdpPath)> {
-        self.engine.replica().map(|it| it.broken_udp_paths().collect()).unwrap_or_default()
+        self.engine.replica().map_or_default(|it| it.broken_udp_paths().collect())
     }
 
     /// With Totem, the last configuration in the log, which may not be committed yet.

@@ -69,7 +69,7 @@ fn a_member_does_not_fall_back_behind_a_damaged_snapshot() {
     for byte in [1, bytes.len() / 2, bytes.len() - 1] {
         let disk = whole.fork();
         disk.flip_bit(&path, byte as u64 * 8);
-        let refused = recover(&disk).err().map(|error| error.to_string()).unwrap_or_default();
+        let refused = recover(&disk).err().map_or_default(|error| error.to_string());
         assert!(refused.contains("snapshot.7: this snapshot is damaged"), "byte {byte}");
     }
 }

@@ -57,7 +57,7 @@ impl ServerHandle {
     /// The rate limits of this server.
     #[must_use]
     pub fn rate_limits(&self) -> Vec<RateLimit> {
-        self.0.upgrade().map(|state| state.rate_limits.list()).unwrap_or_default()
+        self.0.upgrade().map_or_default(|state| state.rate_limits.list())
     }
 }
 

@@ -92,7 +92,7 @@ impl ServerHandle {
     /// The alarms that are raised.
     #[must_use]
     pub fn alarms(&self) -> Vec<member_status::Alarm> {
-        self.0.upgrade().map(|state| state.published.alarms.raised()).unwrap_or_default()
+        self.0.upgrade().map_or_default(|state| state.published.alarms.raised())
     }
 
     /// Checks that `remote` has all permissions on `/`. ZooKeeper requires the same before it

@@ -306,7 +306,7 @@ impl PeerLinks {
 
     /// The counters of the datagram port.
     pub(crate) fn udp_counters(&self) -> datagrams::PortCounters {
-        self.udp.as_ref().map(|udp| udp.counters()).unwrap_or_default()
+        self.udp.as_ref().map_or_default(|udp| udp.counters())
     }
 
     /// Whether the event holds bytes from a link that is no longer open.

@@ -24,7 +24,7 @@ impl FromStr for RateLimitKey {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<RateLimitKey, &'static str> {
-        if let Ok(address) = text.strip_prefix("ip:").unwrap_or(text).parse::<IpAddr>() {
+        if let Ok(address) = text.trim_prefix("ip:").parse::<IpAddr>() {
             return Ok(RateLimitKey(address.to_canonical().to_string()));
         }
         match text.split_once(':') {

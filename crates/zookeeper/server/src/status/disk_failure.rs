@@ -25,7 +25,7 @@ impl DiskFailure {
             && matches!(source.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded)
         {
             // The path may be a file, or a directory that could not be created.
-            let parent = path.parent().filter(|dir| !dir.as_os_str().is_empty());
+            let parent = path.parent().filter(|dir| !dir.is_empty());
             full_dir = Some(parent.unwrap_or(Path::new(".")).to_owned());
         }
         DiskFailure { reason: error.to_string(), full_dir }

@@ -94,7 +94,7 @@ pub enum JournalRecoveryError {
 }
 
 fn after_entry_suffix(entry: Option<Zxid>) -> String {
-    entry.map_or_else(String::new, |at| format!(" (after entry {})", at.0))
+    entry.map_or_default(|at| format!(" (after entry {})", at.0))
 }
 
 /// The remains of a write that was not durable when the process or machine crashed. Recovery

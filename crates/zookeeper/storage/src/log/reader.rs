@@ -351,7 +351,7 @@ impl<D: Disk> LogReader<D> {
         if is_gap {
             if self.options.refuse_gaps {
                 let path =
-                    self.current.as_ref().map(|scanner| scanner.path.clone()).unwrap_or_default();
+                    self.current.as_ref().map_or_default(|scanner| scanner.path.clone());
                 return Err(Error::Gap { path, after, next: zxid });
             }
             self.record_anomaly(LogAnomaly::Gap { after, next: zxid });

@@ -73,7 +73,7 @@ impl Disk for StdDisk {
     }
 
     fn sync_dir(&self, dir: &Path) -> io::Result<()> {
-        let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
+        let dir = if dir.is_empty() { Path::new(".") } else { dir };
         match open_with_retry(|| File::open(dir))?.sync_all() {
             Err(error) if !is_real_sync_failure(&error) => {
                 DIR_SYNC_FAILURE.get_or_init(|| format!("{}: {error}", dir.display()));

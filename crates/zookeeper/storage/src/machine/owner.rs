@@ -21,7 +21,7 @@ pub(super) fn create_file(path: &Path, options: &OpenOptions) -> io::Result<File
 
 /// Creates a directory and its missing ancestors.
 pub(super) fn create_dir_all(dir: &Path) -> io::Result<()> {
-    let is_missing = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
+    let is_missing = |dir: &&Path| !dir.is_empty() && !dir.exists();
     let missing: Vec<&Path> = dir.ancestors().take_while(is_missing).collect();
     fs::create_dir_all(dir)?;
     for dir in missing.into_iter().rev() {

@@ -154,7 +154,7 @@ impl Scenario for CacheScenario {
             let is_exact = scenario.watching == WatchStrategy::Recursive && !scenario.is_old;
             let is_below = above.is_empty() || before.contains_key(above);
             assert!(is_below || !is_exact, "{path} without {above}");
-            let was = old.as_ref().map(|old| old.stat).unwrap_or_default();
+            let was = old.as_ref().map_or_default(|old| old.stat);
             assert!(was.mzxid < new.stat.mzxid, "{path} goes back: {old:?} {new:?}");
             // Several changes may be coalesced into one. The combined change may be reported at the
             // position of any of the original changes.

@@ -197,7 +197,7 @@ impl CatalogSnapshot {
         let copies = self.copies.get(node)?.iter();
         let removed = copies.filter(|(other, _)| id.as_ref().is_none_or(|id| id == *other));
         let services = removed.map(|(_, copy)| &*copy.service.name).collect();
-        Some((node.strip_suffix("-consul").unwrap_or(node), services))
+        Some((node.trim_suffix("-consul"), services))
     }
 
     /// The writes that make this side's copies match the instances of `other`. New copies come

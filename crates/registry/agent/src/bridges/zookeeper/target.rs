@@ -41,7 +41,7 @@ impl FromStr for BridgeTarget {
             Some(("dubbo", directory)) => (DiscoveryLayout::Dubbo, directory),
             Some(_) | None => return Err(ParseTargetError::Layout(text.to_owned())),
         };
-        let directory = directory.strip_suffix('/').unwrap_or(directory);
+        let directory = directory.trim_suffix('/');
         let is_name = |name: &str| {
             !["", ".", "..", "zookeeper"].contains(&name) && !name.chars().any(char::is_control)
         };

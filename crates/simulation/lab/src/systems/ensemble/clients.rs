@@ -134,7 +134,7 @@ impl EnsembleSystem {
         if path == DISPLAYED_ZNODE && !matches!(verb, "watch" | "list") {
             return Err("x has its own commands, and must exist for the whole run".into());
         }
-        let at = server.map(|server| format!(" at server {}", server + 1)).unwrap_or_default();
+        let at = server.map_or_default(|server| format!(" at server {}", server + 1));
         let (operation, request) = if let "write" | "write-if" = verb {
             let (version, suffix) = match verb {
                 "write" => (ANY_VERSION, at),

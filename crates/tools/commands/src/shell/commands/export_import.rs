@@ -215,7 +215,7 @@ async fn read_subtree(
                 continue;
             }
             let data = subtree::detect_null_data(client, path, data).await;
-            let below = if root == "/" { path } else { path.strip_prefix(root).unwrap_or(path) };
+            let below = if root == "/" { path } else { path.trim_prefix(root) };
             let below = if path == root { "" } else { below };
             let mut node = ExportedNode::new(below, data.as_deref(), acl, is_ephemeral);
             if let Some((parent, number)) = parent_and_number(below) {

@@ -64,7 +64,7 @@ pub(crate) async fn help(_: &mut Shell, parsed: &ParsedLine) -> Result<(), Comma
         .ok_or_else(|| CommandFailure::UnknownCommand(name.to_owned()))?;
     print_result(&format!("{}\n{}", command.usage_line(), command.help));
     for flag in command.flags {
-        let value = flag.value.map(|value| format!(" {value}")).unwrap_or_default();
+        let value = flag.value.map_or_default(|value| format!(" {value}"));
         print_result(&format!("  -{}{value}: {}", flag.name, flag.help));
     }
     Ok(())

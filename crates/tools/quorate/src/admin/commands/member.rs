@@ -18,7 +18,7 @@ pub(super) fn leader(view: &mut ServerView) -> JsonObject {
     JsonObject::default()
         .with("is_leader", status.role == PeerState::Leading)
         .with("leader_id", leader.unwrap_or(-1))
-        .with("leader_ip", line.map(hosts).unwrap_or_default().join("|"))
+        .with("leader_ip", line.map_or_default(hosts).join("|"))
 }
 
 pub(super) fn voting_view(server_view: &mut ServerView) -> JsonObject {
@@ -52,7 +52,7 @@ fn server_json(server: &ServerSpec, own: Option<String>) -> JsonObject {
 /// each observer; Quorate reports only their ids.
 pub(super) fn observers(view: &mut ServerView) -> JsonObject {
     let observers =
-        ensemble_status(view).map(|status| status.observers.clone()).unwrap_or_default();
+        ensemble_status(view).map_or_default(|status| status.observers.clone());
     let one = |id: &base::NodeId| JsonObject::default().with("sid", id.0);
     JsonObject::default()
         .with("synced_observers", observers.len())

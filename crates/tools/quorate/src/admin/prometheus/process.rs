@@ -48,7 +48,7 @@ impl ProcessStats {
     /// boot time, in seconds since 1970.
     fn parse(stat: &str, status: &str, boot: Option<f64>, limits: &str) -> ProcessStats {
         // The second field is the program name, which may contain spaces and parentheses.
-        let fields = stat.rsplit_once(')').map(|(_, rest)| rest).unwrap_or_default();
+        let fields = stat.rsplit_once(')').map_or_default(|(_, rest)| rest);
         let fields: Vec<&str> = fields.split_whitespace().collect();
         let field = |number: usize| fields.get(number - 3)?.parse::<f64>().ok();
         let cpu = field(14).zip(field(15)).map(|(user, system)| (user + system) / TICKS_PER_SECOND);
