@@ -133,8 +133,8 @@ impl ExpectedReply {
                 Reply::ChildrenWithStat(decoder.names()?, decoder.stat()?)
             }
             ExpectedReply::Acl => {
-                let acl = EncodedAclList::decode(&mut decoder.r)?
-                    .map_or_default(|acl| acl.to_vec());
+                let acl =
+                    EncodedAclList::decode(&mut decoder.r)?.map_or_default(|acl| acl.to_vec());
                 Reply::Acl(acl, decoder.stat()?)
             }
             ExpectedReply::Multi => return decoder.multi(),

@@ -207,7 +207,7 @@ impl PeerLinks {
     }
 
     /// Stops dialling members that could not be reached.
-    pub fn forget_retries(&mut self) {
+    pub(crate) fn forget_retries(&mut self) {
         self.redial_at.clear();
         self.dial_at = self.dial_at.and(Some(Time::ZERO));
     }
@@ -406,7 +406,7 @@ impl PeerLinks {
 
     /// The connections to those followers that have been silent for `timeout`, each with the reason
     /// to close it. `contacts` has each follower's last response.
-    pub fn to_silent_followers(
+    pub(crate) fn to_silent_followers(
         &self,
         contacts: impl Iterator<Item = (NodeId, Time)>,
         timeout: Duration,

@@ -81,8 +81,7 @@ fn grpc_status(headers: &HeaderMap) -> Option<Result<(), String>> {
     let name = number.map_or_default(|name| format!(" ({name})"));
     let message = headers.get("grpc-message").and_then(|message| message.to_str().ok());
     let message = message.filter(|message| !message.is_empty());
-    let message =
-        message.map_or_default(|message| format!(": {}", decode_for_display(message)));
+    let message = message.map_or_default(|message| format!(": {}", decode_for_display(message)));
     Some(Err(format!("gRPC status {code}{name}{message}")))
 }
 

@@ -272,7 +272,7 @@ impl CommitStore {
         let mut texts = Vec::new();
         for (name, read) in names.into_iter().zip(reads) {
             if let Some((data, _)) = if_there(read.await)? {
-                texts.push((name, String::from_utf8_lossy_owned(data)));
+                texts.push((name, String::from_utf8_lossy(&data).into_owned()));
             }
         }
         Ok(texts)

@@ -90,7 +90,7 @@ impl Coordinator {
         if let Some((label, _)) = live_process
             && !has_ended_here
         {
-            return Ok(TransactionStatus::InProgress(String::from_utf8_lossy_owned(label)));
+            return Ok(TransactionStatus::InProgress(String::from_utf8_lossy(&label).into_owned()));
         }
         // The transaction has ended without a trace. That proves an abort only if its process has
         // marked every commit, and the ensemble has all those marks.

@@ -85,9 +85,7 @@ impl Transaction {
     /// The transaction id, as `quorate tx list` shows it.
     #[must_use]
     pub fn id(&self) -> String {
-        self.inner
-            .as_ref()
-            .map_or_default(|transaction| show_id(transaction.in_progress.id))
+        self.inner.as_ref().map_or_default(|transaction| show_id(transaction.in_progress.id))
     }
 
     /// The connection of this transaction to a database. The first call begins a branch there, and

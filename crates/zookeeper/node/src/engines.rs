@@ -138,7 +138,7 @@ pub trait MemberEngine:
     /// engine may already have delivered later entries.
     ///
     /// After a start or a snapshot, the membership is taken from the tree
-    /// ([`client_visible_membership`]).
+    /// (`client_visible_membership`).
     fn reconfigured(&mut self, members: &Membership) {
         let _ = members;
     }
@@ -317,7 +317,7 @@ pub trait MemberEngine:
 }
 
 /// Offline access to an engine's journal, for `quorate migrate`.
-pub trait OfflineEngineLog {
+pub(crate) trait OfflineEngineLog {
     /// The period (in Raft the term) and the index of the log's last entry.
     ///
     /// # Errors
@@ -377,7 +377,7 @@ fn last_entry_position(journal: &RecoveredJournal) -> (u64, u64) {
 
 /// Offline access to this engine's journal; `None` if the engine uses ZooKeeper's files.
 #[must_use]
-pub fn offline_engine_log(engine: EngineKind) -> Option<&'static dyn OfflineEngineLog> {
+pub(crate) fn offline_engine_log(engine: EngineKind) -> Option<&'static dyn OfflineEngineLog> {
     match engine {
         EngineKind::Zab => None,
         EngineKind::Raft => Some(&raft::OfflineRaftLog),
@@ -388,7 +388,7 @@ pub fn offline_engine_log(engine: EngineKind) -> Option<&'static dyn OfflineEngi
 
 /// The configuration that the tree shows to clients, if an entry has set one.
 #[must_use]
-pub fn client_visible_membership(tree: &Tree) -> Option<Membership> {
+pub(crate) fn client_visible_membership(tree: &Tree) -> Option<Membership> {
     membership_in_tree(tree).filter(|membership| membership.version() > 0)
 }
 

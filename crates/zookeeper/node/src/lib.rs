@@ -43,8 +43,8 @@ pub use broadcast::{EngineKind, OrderingMode};
 pub use checkpoint::CheckpointConfig;
 pub use contract::{Input, Output};
 pub use engines::{
-    EngineConfig, EngineStartParams, MemberEngine, OfflineEngineLog, PaxosConfig, RaftConfig,
-    StartEngine, TotemConfig, client_visible_membership, offline_engine_log, read_zab_state,
+    EngineConfig, EngineStartParams, MemberEngine, PaxosConfig, RaftConfig, StartEngine,
+    TotemConfig, read_zab_state,
 };
 pub use journal::{
     ConfigTextStore, JournalCommitOutcome, JournalMaintenanceJob, JournalMaintenanceResult,

@@ -45,7 +45,8 @@ pub use restore::RestoreOrigin;
 pub use restore_epoch::{RestoreEpochError, RestoreEpochRule};
 pub use source::{DataSummary, LastLogPosition};
 
-use crate::{RecoverError, SnapshotOptions, offline_engine_log};
+use crate::engines::offline_engine_log;
+use crate::{RecoverError, SnapshotOptions};
 use base::{NodeId, Zxid};
 use broadcast::EngineKind;
 use marker::{MigrationMarker, has_data};

@@ -17,7 +17,8 @@ use crate::directories::remove_if_present;
 use crate::disk::read_fully;
 use crate::error::IoPathContext;
 use crate::snapshot::is_removed;
-use crate::{Disk, Error, SnapshotFile, list_snapshots, looks_complete, read_text, write_text};
+use crate::snapshot::looks_complete;
+use crate::{Disk, Error, SnapshotFile, list_snapshots, read_text, write_text};
 use base::Zxid;
 use std::path::{Path, PathBuf};
 

@@ -50,7 +50,7 @@ pub use interim::{InterimReplacement, SnapshotKind, SnapshotPlan};
 pub use log::{
     FINDINGS_MAX, LogAnomaly, LogEntry, LogOptions, LogReader, LogRecord, LogWriterState,
     PreallocationJob, PreallocationResult, ReadOptions, SyncJob, SyncJobResult, TxnLog,
-    last_logged, padded_size, read_entries, record_checksum, truncate_log,
+    last_logged, read_entries, record_checksum, truncate_log,
 };
 pub use log_marker::{check_log_exists, refuse_snapshots_without_log, update_log_marker};
 #[cfg(unix)]
@@ -68,5 +68,5 @@ pub use replaced_backup::back_up_replaced;
 pub use reset::{TruncateOutcome, has_unfinished_install};
 pub use snapshot::{
     SnapshotDigest, SnapshotItem, SnapshotReader, SnapshotTrailer, SnapshotWriter, WrittenSnapshot,
-    looks_complete, newest_valid,
+    newest_valid,
 };

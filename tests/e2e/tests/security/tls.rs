@@ -146,7 +146,7 @@ fn the_admin_server_authenticates_a_client_by_its_certificate() -> Result<()> {
             stream.write_all(request.as_bytes()).await?;
             let mut begin = [0; 12];
             stream.read_exact(&mut begin).await?;
-            anyhow::Ok(String::from_utf8_lossy_owned(begin))
+            anyhow::Ok(String::from_utf8_lossy(&begin).into_owned())
         })?;
         ensure!(answer.ends_with(status), "{store}: {answer}");
     }

@@ -185,8 +185,7 @@ impl RegistryWorkload {
         running.into_iter().find_map(|at| {
             let found = query_registry(cluster, at, |registry| {
                 let wrong = truth.iter().find(|(name, address, status)| {
-                    let instances =
-                        registry.node(name).1.map_or_default(|host| host.instances);
+                    let instances = registry.node(name).1.map_or_default(|host| host.instances);
                     instances
                         .iter()
                         .filter(|it| it.owner != API_OWNER)

@@ -56,8 +56,7 @@ impl Checker {
 
     /// Checks all members that have had an input.
     pub(crate) fn check_members_with_input(&mut self, cluster: &mut GossipCluster) {
-        let mut touched =
-            cluster.members_with_input.as_mut().map_or_default(std::mem::take);
+        let mut touched = cluster.members_with_input.as_mut().map_or_default(std::mem::take);
         touched.sort();
         touched.dedup();
         for host in touched {

@@ -226,8 +226,7 @@ pub(crate) fn describe_base(base: &LogBase) -> Option<String> {
         ids.join(",")
     };
     let (index, at) = (base.index, delivery.at);
-    let origin =
-        delivery.origin.map_or_default(|ballot| format!(", proposed in {ballot}"));
+    let origin = delivery.origin.map_or_default(|ballot| format!(", proposed in {ballot}"));
     let voters = ids(&mut members.configuration.voters());
     let learners = Some(ids(&mut members.configuration.learners())).filter(|ids| !ids.is_empty());
     let learners = learners.map_or_default(|ids| format!(", learners {ids}"));

@@ -86,8 +86,8 @@ impl Completer for TabCompleter {
                     .collect()
             }
             CompletionKind::Flag(command, prefix) => {
-                let flags = command_table::find_command(command)
-                    .map_or_default(|command| command.flags);
+                let flags =
+                    command_table::find_command(command).map_or_default(|command| command.flags);
                 let names = flags.iter().map(|flag| format!("-{} ", flag.name));
                 names.filter(|name| name.starts_with(prefix)).collect()
             }

@@ -128,7 +128,7 @@ impl Worker<'_> {
         for name in self.client.children(TASKS_PATH).await? {
             let path = format!("{TASKS_PATH}/{name}");
             if let Some((worker, stat)) = quorate_client::if_there(self.client.get(&path).await)? {
-                let worker = String::from_utf8_lossy_owned(worker);
+                let worker = String::from_utf8_lossy(&worker).into_owned();
                 tasks.push(Task { path, worker, version: stat.version });
             }
         }

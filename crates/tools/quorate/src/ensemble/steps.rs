@@ -102,8 +102,7 @@ pub(super) fn describe_step(
         }
         Step::AwaitMember(id) => {
             let refusal = member(*id).and_then(|it| it.refusals.first());
-            let cause =
-                refusal.map_or_default(|it| format!(" It is refused: {}", it.message));
+            let cause = refusal.map_or_default(|it| format!(" It is refused: {}", it.message));
             of(*id, "wait", format!("Waiting for member {id} to catch up.{cause}"))
         }
         Step::Start(id, lines) => describe_start(*id, lines, status),

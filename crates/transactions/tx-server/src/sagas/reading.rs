@@ -56,7 +56,7 @@ impl SagaStore {
                 Ok(Some((text, stat))) => {
                     reading.claim = Claim::of(client, &stat);
                     if !text.is_empty() {
-                        reading.refusal = Some(String::from_utf8_lossy_owned(text));
+                        reading.refusal = Some(String::from_utf8_lossy(&text).into_owned());
                     }
                 }
                 Ok(None) => {}

@@ -69,8 +69,7 @@ fn read_jaas_file(
     // Java accepts two prefixes: `file:`, as in a URL, and `=`, which makes this the only JAAS
     // file. Strip both.
     let path = path.trim_start_matches('=');
-    let path =
-        path.strip_prefix("file:").map_or(path, |path| path.trim_prefix("//"));
+    let path = path.strip_prefix("file:").map_or(path, |path| path.trim_prefix("//"));
     let bytes = (outside.read)(&PathBuf::from(path));
     let bytes = bytes.and_then(|bytes| bytes.ok_or_else(|| "no such file".to_owned()));
     let text = bytes.and_then(|bytes| match text_files::decode_lossy(&bytes) {

@@ -26,13 +26,6 @@ impl<S: SharedTreeAccess> Member<S> {
         self.backlog.set_interval_max(bytes_max);
     }
 
-    /// Limits the bytes that the member buffers from its leader while it writes a received tree to
-    /// disk. Beyond the limit it closes the link, and catches up anew. By default there is no
-    /// limit.
-    pub fn set_transfer_backlog_max(&mut self, bytes_max: usize) {
-        self.transfer.backlog_bytes_max = bytes_max;
-    }
-
     /// Whether the host should delay large writes until a snapshot is complete.
     #[must_use]
     pub fn is_log_full(&self) -> bool {

@@ -83,20 +83,6 @@ fn there_is_no_read_only_mode_until_the_log_completes_a_fuzzy_snapshot() {
     }
 }
 
-#[test]
-fn link_is_closed_if_too_much_arrives_while_a_received_tree_is_written() {
-    let (mut member, _) = start(keeper::Config::standalone(), Vec::new());
-    member.set_transfer_backlog_max(1000);
-    member.handle(NOW, offer(), &mut Vec::new());
-    let mut closes = |bytes| {
-        let mut out = Vec::new();
-        member.handle(NOW, Input::Received { link: LINK, bytes, wall: WALL }, &mut out);
-        out.iter().any(|output| matches!(output, crate::Output::Close { link: LINK }))
-    };
-    let later = Bytes::from(vec![0; 600]);
-    assert_eq!([closes(state()), closes(later.clone()), closes(later)], [false, false, true]);
-}
-
 /// A leader that may run ahead of its disk by 5 s and 1,000 bytes.
 fn leader() -> (Member<NoConnections>, NoConnections) {
     let config = keeper::Config { alone: false, ..keeper::Config::standalone() };

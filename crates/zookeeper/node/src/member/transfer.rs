@@ -37,8 +37,6 @@ pub enum SnapshotStartResult {
 pub(super) struct IncomingTransferState {
     tree: tree::Config,
     field_size_max: usize,
-    /// See [`Member::set_transfer_backlog_max`].
-    pub(super) backlog_bytes_max: usize,
     fetching: Option<IncomingTree>,
     installing: Option<PendingSnapshotInstall>,
     /// Whether the host is reading an earlier tree from disk.
@@ -71,7 +69,6 @@ struct PendingSnapshotInstall {
     at: Zxid,
     /// Bytes for the engine that arrived after the tree.
     buffered_chunks: Vec<Bytes>,
-    buffered_bytes: usize,
     /// Whether the snapshot of the received tree has begun. It cannot begin while a snapshot of the
     /// old tree is still being written.
     has_snapshot_begun: bool,
@@ -82,7 +79,6 @@ impl IncomingTransferState {
         IncomingTransferState {
             tree,
             field_size_max,
-            backlog_bytes_max: usize::MAX,
             fetching: None,
             installing: None,
             is_reloading: false,
@@ -218,14 +214,7 @@ impl<S: SharedTreeAccess> Member<S> {
             return self.exchange_until_idle(now, out);
         }
         if let Some(install) = self.transfer.installing.as_mut().filter(|i| i.link == link) {
-            install.buffered_bytes += bytes.len();
-            if install.buffered_bytes <= self.transfer.backlog_bytes_max {
-                return install.buffered_chunks.push(bytes);
-            }
-            install.buffered_chunks.clear();
-            out.push(Output::Close { link });
-            let reason = "more writes arrived during a state transfer than fit in memory";
-            return self.link_down(now, link, reason.to_owned(), out);
+            return install.buffered_chunks.push(bytes);
         }
         self.drive_engine(now, wall, broadcast::Input::Received { link, bytes }, out);
     }
@@ -258,7 +247,6 @@ impl<S: SharedTreeAccess> Member<S> {
                     link,
                     at,
                     buffered_chunks,
-                    buffered_bytes: 0,
                     has_snapshot_begun: false,
                 });
                 self.feed_engine(now, broadcast::Input::SnapshotReceived { link });

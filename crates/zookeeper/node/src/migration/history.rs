@@ -4,12 +4,10 @@
 use super::MigrateError;
 use super::frozen::WriteIgnoringDisk;
 use super::past_log::{LATEST, PastLog};
+use crate::engines::offline_engine_log;
 use crate::recovery::{TreeRestorer, close_orphan_sessions, open_recovery};
 use crate::write_path::{self, WritePath};
-use crate::{
-    RecentEntryLimits, RecoverError, RecoveredSlotMember, SnapshotOptions, offline_engine_log,
-    recover_slots,
-};
+use crate::{RecentEntryLimits, RecoverError, RecoveredSlotMember, SnapshotOptions, recover_slots};
 use base::{NodeId, WallTime, Zxid};
 use broadcast::{EngineKind, ItemBytes, RecoveredJournal};
 use std::ops::RangeInclusive;

@@ -10,7 +10,7 @@ use super::source::{LastLogPosition, MigrationSourceData, ReadStrictness};
 use super::transactions::{mark_lost_writes, transaction_roots};
 use super::{DataSummary, EngineDirs, EngineMigration, MigrateError, SurvivorLogPosition, target};
 use crate::engines::membership_in_tree;
-use crate::offline_engine_log;
+use crate::engines::offline_engine_log;
 use base::{NodeId, WallTime, Zxid};
 use broadcast::EngineKind;
 use std::path::PathBuf;

@@ -3,10 +3,10 @@
 use super::frozen::WriteIgnoringDisk;
 use super::marker::has_data;
 use super::{EngineDirs, EngineMigration, MigrateError};
+use crate::engines::{OfflineEngineLog, client_visible_membership, offline_engine_log};
 use crate::write_path::{self, WritePath};
 use crate::{
-    OfflineEngineLog, RecentEntryLimits, RecoveredMember, RecoveredSlotMember,
-    client_visible_membership, offline_engine_log, recover_member, recover_slots,
+    RecentEntryLimits, RecoveredMember, RecoveredSlotMember, recover_member, recover_slots,
 };
 use base::Zxid;
 use broadcast::EngineKind;

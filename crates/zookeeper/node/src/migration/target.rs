@@ -3,7 +3,8 @@
 use super::MigrateError;
 use super::marker::{archive_dir, fallback_archive_dir};
 use super::source::{DataSummary, LastLogPosition, MigrationSourceData};
-use crate::{OfflineEngineLog, SnapshotOptions, SnapshotTask};
+use crate::engines::OfflineEngineLog;
+use crate::{SnapshotOptions, SnapshotTask};
 use base::Lsn;
 use broadcast::LogBase;
 use fnv::FnvHasher;

@@ -116,7 +116,7 @@ impl SnapshotReceiver {
     /// Makes the receiver expect an exact tree, which has no changes later than the position stated
     /// in the stream. Use it if the sender [walks exactly](Tree::walk_exactly).
     #[must_use]
-    pub fn expect_exact_tree(self) -> SnapshotReceiver {
+    pub(crate) fn expect_exact_tree(self) -> SnapshotReceiver {
         SnapshotReceiver { is_exact: true, ..self }
     }
 
@@ -129,7 +129,7 @@ impl SnapshotReceiver {
 
     /// The bytes of the stream that have been parsed.
     #[must_use]
-    pub fn parsed_bytes(&self) -> u64 {
+    pub(crate) fn parsed_bytes(&self) -> u64 {
         self.position
     }
 

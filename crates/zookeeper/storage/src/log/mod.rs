@@ -35,7 +35,8 @@ pub(crate) use startup_sync::{rewrite_range, sync_recovered_files};
 pub(crate) use trim::trim_log_padding;
 pub use truncate::truncate_log;
 pub(crate) use truncate::{remove_after, truncate_file};
-pub use writer::{LogOptions, TxnLog, padded_size};
+use writer::padded_size;
+pub use writer::{LogOptions, TxnLog};
 
 use simd_adler32::Adler32;
 use std::sync::LazyLock;

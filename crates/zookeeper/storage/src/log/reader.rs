@@ -173,13 +173,6 @@ impl<D: Disk> LogReader<D> {
         })
     }
 
-    /// The total size in bytes of the files not yet fully read, including padding.
-    #[must_use]
-    pub fn remaining_size(&self) -> u64 {
-        let current = self.current.as_ref().map_or(0, |scanner| scanner.len);
-        current + self.files.iter().map(|file| file.len).sum::<u64>()
-    }
-
     /// The anomalies found so far. At most [`FINDINGS_MAX`] gaps and out-of-order records are kept.
     #[must_use]
     pub fn findings(&self) -> &[LogAnomaly] {
@@ -350,8 +343,7 @@ impl<D: Disk> LogReader<D> {
         }
         if is_gap {
             if self.options.refuse_gaps {
-                let path =
-                    self.current.as_ref().map_or_default(|scanner| scanner.path.clone());
+                let path = self.current.as_ref().map_or_default(|scanner| scanner.path.clone());
                 return Err(Error::Gap { path, after, next: zxid });
             }
             self.record_anomaly(LogAnomaly::Gap { after, next: zxid });

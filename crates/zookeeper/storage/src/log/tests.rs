@@ -82,9 +82,6 @@ fn rolling_and_restarting_begin_new_files() {
     first.roll().unwrap();
     assert_eq!(first.last_synced(), Some(Zxid(2)));
     commit_record(&mut first, 3, 10);
-    assert_eq!(first.total_size(), 2 * (8192 + 16));
-    first.reset_total_size();
-    assert_eq!(first.total_size(), 8192 + 16);
     write_one_by_one(&disk, 4..=5);
     // A new log replaces an existing file of the same name. In real use, such a file cannot hold
     // any acknowledged record.

@@ -67,8 +67,6 @@ pub struct TxnLog<D: Disk> {
     buffered: u64,
     last_appended: Option<Zxid>,
     last_synced: Option<Zxid>,
-    /// Padded size of the files rolled since [`TxnLog::reset_total_size`].
-    rolled_size: u64,
     /// How many files this log has started.
     files: u64,
     /// How many of those files were started before the last truncation.
@@ -93,7 +91,6 @@ impl<D: Disk> TxnLog<D> {
             buffered: 0,
             last_appended: None,
             last_synced: None,
-            rolled_size: 0,
             files: 0,
             cut_files: 0,
             failed: false,
@@ -122,7 +119,7 @@ impl<D: Disk> TxnLog<D> {
     ///
     /// # Panics
     /// If `encode` appends nothing or more than 2 GiB.
-    pub fn append_with(
+    pub(crate) fn append_with(
         &mut self,
         zxid: Zxid,
         encode: impl FnOnce(&mut Vec<u8>),
@@ -243,19 +240,6 @@ impl<D: Disk> TxnLog<D> {
     #[must_use]
     pub fn file_size(&self) -> u64 {
         self.current.as_ref().map_or(0, |current| current.allocated)
-    }
-
-    /// The size in bytes of the current file plus the files rolled since
-    /// [`TxnLog::reset_total_size`]. This is the value to compare with
-    /// `zookeeper.snapSizeLimitInKb`.
-    #[must_use]
-    pub fn total_size(&self) -> u64 {
-        self.rolled_size + self.file_size()
-    }
-
-    /// Resets the count of [`TxnLog::total_size`]. Call this after rolling the log for a snapshot.
-    pub fn reset_total_size(&mut self) {
-        self.rolled_size = 0;
     }
 
     /// Poisons the log, so that nothing more is written. Call this when something that the log
@@ -387,7 +371,6 @@ impl<D: Disk> TxnLog<D> {
         self.sync_current()?;
         if let Some(current) = self.current.take() {
             assert_eq!(current.synced, current.position, "a log is durable before the next begins");
-            self.rolled_size += current.allocated;
             current.close(self.options.durable_mark && self.options.force_sync)?;
         }
         Ok(())
@@ -407,7 +390,7 @@ pub(super) fn encode_file_header(durable_mark: bool) -> Vec<u8> {
 /// grows by `step` bytes at a time; a `step` of 0 means no padding. With the default step, a new
 /// file is padded to 64 MiB + 16 bytes.
 #[must_use]
-pub fn padded_size(position: u64, size: u64, step: u64) -> u64 {
+pub(crate) fn padded_size(position: u64, size: u64, step: u64) -> u64 {
     if step == 0 || position + PADDING_MARGIN < size {
         return size;
     }

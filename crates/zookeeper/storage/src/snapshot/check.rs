@@ -14,7 +14,7 @@ use std::path::Path;
 ///
 /// # Errors
 /// [`Error::Io`].
-pub fn looks_complete<D: Disk>(disk: &D, snapshot: &SnapshotFile) -> Result<bool, Error> {
+pub(crate) fn looks_complete<D: Disk>(disk: &D, snapshot: &SnapshotFile) -> Result<bool, Error> {
     let path = &snapshot.path;
     let file = disk.open(path).at(path)?;
     match snapshot.compression {

@@ -14,7 +14,8 @@ mod writer;
 mod xerial;
 
 pub(crate) use check::is_removed;
-pub use check::{looks_complete, newest_valid};
+pub(crate) use check::looks_complete;
+pub use check::newest_valid;
 pub use reader::{SnapshotItem, SnapshotReader};
 pub use writer::{SnapshotWriter, WrittenSnapshot};
 

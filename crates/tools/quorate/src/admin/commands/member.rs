@@ -51,8 +51,7 @@ fn server_json(server: &ServerSpec, own: Option<String>) -> JsonObject {
 /// The observers that are synchronized with this server. ZooKeeper also reports packet counts for
 /// each observer; Quorate reports only their ids.
 pub(super) fn observers(view: &mut ServerView) -> JsonObject {
-    let observers =
-        ensemble_status(view).map_or_default(|status| status.observers.clone());
+    let observers = ensemble_status(view).map_or_default(|status| status.observers.clone());
     let one = |id: &base::NodeId| JsonObject::default().with("sid", id.0);
     JsonObject::default()
         .with("synced_observers", observers.len())
