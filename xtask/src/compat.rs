@@ -1,5 +1,5 @@
-//! Compares docs/compatibility.md with the code. The page must have a row for every operation, error, kind of
-//! watch, four-letter word and configuration key.
+//! Compares docs/compatibility.md with the code. The page must have a row for every operation,
+//! error, kind of watch, four-letter word and configuration key.
 //!
 //! The rows of configuration keys are generated from the parser's table. All other rows are
 //! maintained manually, and must name every item that exists in the code.

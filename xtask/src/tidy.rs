@@ -1,6 +1,6 @@
 //! Project checks that the compiler does not cover. They concern file headers and sizes, layers,
-//! banned words, rows of docs/compatibility.md, quoted transcripts, Markdown pages, outdated mutants, and the
-//! reasons given for ignored tests.
+//! banned words, rows of docs/compatibility.md, quoted transcripts, Markdown pages, outdated
+//! mutants, and the reasons given for ignored tests.
 
 mod long_files;
 mod pages;

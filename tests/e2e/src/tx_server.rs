@@ -87,8 +87,8 @@ impl TxServer {
     }
 }
 
-/// A command that runs a Python program from `tests/interop/transactions`, with the database drivers and
-/// the `quorate` package available.
+/// A command that runs a Python program from `tests/interop/transactions`, with the database
+/// drivers and the `quorate` package available.
 ///
 /// # Errors
 /// If the drivers are not installed.

@@ -1,5 +1,5 @@
-//! Measures the throughput and latency of ports on this machine: `cargo run --release -p measurements
-//! --bin measure_datagrams`.
+//! Measures the throughput and latency of ports on this machine: `cargo run --release -p
+//! measurements --bin measure_datagrams`.
 //!
 //! Members on loopback, one thread each, pass a token around a ring. In the throughput test, the
 //! token holder sends a burst of datagrams to all other members before it passes the token on. The

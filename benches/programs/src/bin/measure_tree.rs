@@ -1,9 +1,9 @@
 //! Prints the memory used per node and the time per operation.
 //!
-//! `cargo run --release -p measurements --bin measure_tree [nodes] [flat|deep]` creates the given number
-//! of nodes (a million by default), each with 100 bytes of data and a 12-character name. With
-//! `flat` they all have one parent; with `deep` they are spread over a thousand parents. Times are
-//! CPU times. Linux only.
+//! `cargo run --release -p measurements --bin measure_tree [nodes] [flat|deep]` creates the given
+//! number of nodes (a million by default), each with 100 bytes of data and a 12-character name.
+//! With `flat` they all have one parent; with `deep` they are spread over a thousand parents. Times
+//! are CPU times. Linux only.
 #![allow(clippy::disallowed_methods, clippy::disallowed_types, reason = "it measures")]
 
 use base::Zxid;

@@ -18,7 +18,7 @@ pub const KEEP_DATA: &str = "Keep the data of all members, and run `quorate ense
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum RefusalReason {
-    /// The peer has refused with no reason, as 1.0 does, or with one of a later release.
+    /// The peer has refused with no reason, or with one that only a later release knows.
     Unknown = 0,
     /// An ensemble was founded without a voter that has another history.
     TwoHistories = 1,

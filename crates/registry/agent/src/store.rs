@@ -93,8 +93,8 @@ impl KeyStore {
         drop(tokio::time::timeout(FIRST_REFRESH_MAX, confirmed).await);
     }
 
-    /// Asks about a token that the copy does not admit. So a new token works on every agent at once,
-    /// and an unknown one is refused only if a quorum agrees.
+    /// Asks about a token that the copy does not admit. So a new token works on every agent at
+    /// once, and an unknown one is refused only if a quorum agrees.
     pub(crate) async fn look_up_token(&self, host: &GossipHost, secret: Option<&str>) {
         let store = host.acl();
         if store.stored.is_some() && store.rules_for_secret(secret).is_err() {

@@ -1,8 +1,8 @@
 //! Draws requests and multi operations from weighted tables.
 //!
-//! Inputs that trigger defects in the reference are deliberately omitted (docs/compatibility.md, "not copied").
-//! These are: a createTTL or container create with the flags of another mode; a deleteContainer or
-//! createSession sent by a client; and a single write with a truncated body.
+//! Inputs that trigger defects in the reference are deliberately omitted (docs/compatibility.md,
+//! "not copied"). These are: a createTTL or container create with the flags of another mode; a
+//! deleteContainer or createSession sent by a client; and a single write with a truncated body.
 
 use super::{CommonRequestSet, ProgramGenerator};
 use crate::program::{Request, RequestField};

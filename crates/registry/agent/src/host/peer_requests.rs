@@ -27,8 +27,8 @@ pub(crate) enum PeerRequest {
     #[n(0)]
     Keyring(#[n(0)] KeyringCommand),
     /// Applies a keyring command on all agents of the receiver's datacenter. The response is a
-    /// [`KeyringStatus`](crate::host::key_rotation::KeyringStatus). The receiver checks the client's
-    /// token.
+    /// [`KeyringStatus`](crate::host::key_rotation::KeyringStatus). The receiver checks the
+    /// client's token.
     #[n(1)]
     DatacenterKeyring(#[n(0)] KeyringCommand, #[n(1)] String),
     /// Handles an HTTP request that a client sent to another agent. The response is a

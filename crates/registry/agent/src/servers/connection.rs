@@ -1,9 +1,10 @@
 //! A connection from an agent to a server's gossip port.
 //!
-//! After the [header](crate::host::rpc) and perhaps a TLS handshake, the server sends a random challenge,
-//! and the agent its [`Hello`]. Responses and requests then alternate, each as a length of 4 bytes
-//! and a message. The gossip key encrypts each message, and binds it to the previous one.
-//! A long HTTP body follows its response in parts, because each message is copied several times.
+//! After the [header](crate::host::rpc) and perhaps a TLS handshake, the server sends a random
+//! challenge, and the agent its [`Hello`]. Responses and requests then alternate, each as a length
+//! of 4 bytes and a message. The gossip key encrypts each message, and binds it to the previous
+//! one. A long HTTP body follows its response in parts, because each message is copied several
+//! times.
 
 use super::requests::{BODY_PART_BYTES, Hello, ServerRequest, ServerResponse};
 use crate::config::RpcTlsConfig;

@@ -136,7 +136,7 @@ impl CrossDatacenterDenyRun {
             let Some(agent) = &self.east.hosts[at].swim else { continue };
             self.inherited_deny_count += u64::from(agent.core.access_report().is_inherited);
             let store = Arc::clone(&agent.core.agent_info().acl);
-            // An agent of an earlier release sends no token for an anonymous client.
+            // A forwarded request without a token must gain no rights.
             let token = self.rng.one_in(2).then_some(store.effective_secret(secret));
             let far = send_parsed_request(&mut self.west, 0, &request.clone().forwarded(token));
             let near =

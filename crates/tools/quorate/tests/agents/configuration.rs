@@ -181,8 +181,8 @@ fn watch_calls_its_handler_for_each_change_and_not_for_a_reload() {
     has(&format!("{first}{{\"consul\":[],\"db\":[]}}\n"));
 }
 
-/// Another Quorate agent stands in for Consul here. `tests/interop/registry/move-from-consul` uses a real
-/// Consul.
+/// Another Quorate agent stands in for Consul here. `tests/interop/registry/move-from-consul` uses
+/// a real Consul.
 #[test]
 fn bridge_copies_instances_both_ways_and_keeps_them_while_the_other_side_is_down() {
     let mut other = Agent::started("old", ORDERS);
