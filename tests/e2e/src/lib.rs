@@ -32,6 +32,7 @@ pub mod failover;
 pub mod faults;
 pub mod generate;
 mod headerless_logs;
+pub mod http;
 pub mod interop_client;
 pub mod joining;
 pub mod load;

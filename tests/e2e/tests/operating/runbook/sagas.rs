@@ -4,11 +4,11 @@ use super::restores::{back_up, kill_all, restore_all};
 use super::site::{expect, run, running_hosts, running_site};
 use anyhow::{Context, Result, ensure};
 use e2e::ensemble::Ensemble;
+use e2e::http::{self, ReceivedRequest};
 use e2e::operator::wait_until;
 use e2e::servers::{ServerKind, quorate_command};
 use e2e::tx_server::TxServer;
 use serde_json::{Value, json};
-use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::thread;
@@ -70,12 +70,9 @@ impl Bank {
     }
 
     pub(super) fn post(&self, path: &str, body: &Value) -> Result<Value> {
-        let (mut stream, body) = (TcpStream::connect(&self.server.address)?, body.to_string());
-        let head = format!("POST {path} HTTP/1.1\r\nHost: localhost\r\nConnection: close");
-        write!(stream, "{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len())?;
-        let mut response = String::new();
-        stream.read_to_string(&mut response)?;
-        Ok(serde_json::from_str(response.split_once("\r\n\r\n").context("no body")?.1)?)
+        let request = format!("POST {path}");
+        let (_, response) = http::send(&*self.server.address, &request, &[], &body.to_string())?;
+        Ok(serde_json::from_str(&response)?)
     }
 
     /// Submits a saga with three steps, and returns its id.
@@ -108,17 +105,11 @@ impl Bank {
     }
 }
 
-fn serve(mut stream: &TcpStream, service: &Mutex<ServiceState>) -> Result<()> {
-    let (mut reader, mut head) = (BufReader::new(stream), String::new());
-    while !head.ends_with("\r\n\r\n") {
-        ensure!(reader.read_line(&mut head)? > 0);
-    }
-    let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
-    let mut body = vec![0; length.context("no length")?.parse()?];
-    reader.read_exact(&mut body)?;
-    let path = head.split([' ', '?']).nth(1).context("no path")?.trim_start_matches('/');
+fn serve(stream: &TcpStream, service: &Mutex<ServiceState>) -> Result<()> {
+    let request = ReceivedRequest::read(stream)?;
+    let path = request.target.split('?').next().context("no path")?.trim_start_matches('/');
     let mut service = service.lock().expect("no thread panics");
-    let call = format!("{path} {}", String::from_utf8(body)?);
+    let call = format!("{path} {}", request.body);
     let status = if service.rejects_token {
         401
     } else if service.broken.contains(&path) {
@@ -129,7 +120,7 @@ fn serve(mut stream: &TcpStream, service: &Mutex<ServiceState>) -> Result<()> {
         service.calls.push(call);
         200
     };
-    Ok(write!(stream, "HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: 0\r\n\r\n")?)
+    http::respond(stream, status)
 }
 
 #[test]
