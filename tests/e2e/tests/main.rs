@@ -5,6 +5,7 @@ mod ensembles;
 mod operating;
 mod recipes;
 mod security;
+mod stored_data;
 mod transactions;
 
 /// Declares one test for each engine that has a journal. The tests go into a module that is named

@@ -10,6 +10,7 @@ use std::net::{Ipv4Addr, TcpListener, TcpStream};
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
+/// The ports above these belong to the stored data in `tests/e2e/testdata/releases`.
 const PORTS: Range<u16> = 61_000..65_500;
 const BLOCK_PORTS: u16 = 30;
 
