@@ -123,7 +123,7 @@ fn name_pattern(line: &str) -> Option<String> {
 /// Only `.ci/install --full` installs it.
 const NEWEST_ZOOKEEPER: &str = "ZooKeeper 3.9";
 
-/// `xtask/scripts/previous-releases` builds it, and the one before it.
+/// `xtask/scripts/previous-release` builds it.
 const PREVIOUS_RELEASE: &str = "the previous release";
 
 /// The prerequisites that a machine has after `.ci/install --full`.

@@ -2,11 +2,11 @@
 
 use anyhow::{Context, Result, ensure};
 use e2e::bank::{self, TellerProgram};
+use e2e::http::{self, ReceivedRequest};
 use e2e::operator::wait_within;
 use e2e::servers::{Config, Server, ServerKind, number_from_env, quorate_command, tool_cache_dir};
 use e2e::tx_server::{TxServer, python_command};
-use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -361,26 +361,9 @@ fn tx_commands_report_only_what_they_have_verified() -> Result<()> {
     Ok(())
 }
 
-#[test]
-#[ignore = "needs databases, the previous release"]
-fn what_the_previous_releases_left_in_doubt_is_recovered() -> Result<()> {
-    ["7b95caa", "19ecdff3"].into_iter().try_for_each(recovers_after)
-}
-
-#[test]
-#[ignore = "needs databases, the previous release"]
-fn python_works_with_a_server_of_release_1_1() -> Result<()> {
-    let fixture = Fixture::start(Software::MariaDb)?;
-    let mut previous = Command::new(tool_cache_dir()?.join("releases/1bce80c0/quorate"));
-    previous.arg("tx");
-    fixture.run_generated(&fixture.serve(previous)?, 30)
-}
-
 /// Sends a POST, and returns the body of the response.
 fn post(server: &TxServer, path: &str, body: &str) -> Result<String> {
-    let mut stream = TcpStream::connect(&server.address)?;
-    write!(stream, "POST {path} HTTP/1.0\r\nContent-Length: {}\r\n\r\n{body}", body.len())?;
-    Ok(std::io::read_to_string(stream)?.split_once("\r\n\r\n").context("no body")?.1.to_owned())
+    Ok(http::send(&*server.address, &format!("POST {path}"), &[], body)?.1)
 }
 
 /// Starts a saga, a message and a DTM saga whose service is down. Returns the ids of the first two.
@@ -428,49 +411,50 @@ fn commands_handle_messages_and_dtms_gids() -> Result<()> {
     lists(&server, true, "").map(drop)
 }
 
+fn previous_tx_command() -> Result<Command> {
+    let mut command = Command::new(test_env::previous_release_binary()?);
+    command.arg("tx");
+    Ok(command)
+}
+
+#[test]
+#[ignore = "needs databases, the previous release"]
+fn python_works_with_a_server_of_the_previous_release() -> Result<()> {
+    let fixture = Fixture::start(Software::MariaDb)?;
+    fixture.run_generated(&fixture.serve(previous_tx_command()?)?, 30)
+}
+
+/// During a rolling upgrade, an old server may take over the work of a new one.
 #[test]
 #[ignore = "needs the previous release"]
-fn release_1_0_continues_only_the_sagas_that_it_knows() -> Result<()> {
+fn the_previous_release_continues_sagas_and_messages() -> Result<()> {
     let (ensemble, port) = (Server::start(ServerKind::QUORATE, Config::default())?, free_port());
     let allow = ["--allow", &format!("http://127.0.0.1:{port}")];
     let serve = |tx| TxServer::start(tx, &ensemble.address().to_string(), "", &allow);
     let ids = start_stuck_sagas(&serve(quorate_command("tx")?)?, port)?;
-    let mut previous = Command::new(tool_cache_dir()?.join("releases/f15539c9/quorate"));
-    previous.arg("tx");
-    let (old, service) = (serve(previous)?, TcpListener::bind(("127.0.0.1", port))?);
+    let (old, service) = (serve(previous_tx_command()?)?, TcpListener::bind(("127.0.0.1", port))?);
     std::thread::spawn(move || {
-        for mut stream in service.incoming().flatten() {
-            let _ = stream.read(&mut [0; 4096]);
-            let _ = stream
-                .write_all(b"HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: 0\r\n\r\n");
+        for stream in service.incoming().flatten() {
+            let _ = ReceivedRequest::read(&stream).and_then(|_| http::respond(&stream, 200));
         }
     });
-    let is_committed = |server: &TxServer, id: &str| {
-        Ok(server.run_tx_command(&["show", id])?.1.ends_with(": committed\n"))
-    };
-    wait_within(Duration::from_secs(60), "1.0 finishes the saga", || is_committed(&old, &ids[0]))?;
-    for id in [&ids[1], "order 7"] {
-        ensure!(old.run_tx_command(&["show", id])?.1.ends_with(": running\n"), "{id}");
-    }
-    let new = serve(quorate_command("tx")?)?;
-    for id in [&ids[1], "order 7"] {
-        wait_within(Duration::from_secs(60), id, || is_committed(&new, id))?;
+    for id in [&ids[0], &ids[1], "order 7"] {
+        wait_within(Duration::from_secs(60), &format!("{id} has committed"), || {
+            Ok(old.run_tx_command(&["show", id])?.1.ends_with(": committed\n"))
+        })?;
     }
     Ok(())
 }
 
-fn recovers_after(release: &str) -> Result<()> {
+#[test]
+#[ignore = "needs databases, the previous release"]
+fn what_the_previous_release_left_in_doubt_is_recovered() -> Result<()> {
     let fixture = Fixture::start(Software::MariaDb)?;
-    let mut previous =
-        Command::new(tool_cache_dir()?.join("releases").join(release).join("quorate"));
-    previous.arg("tx");
-    let old = fixture.serve(previous)?;
+    let old = fixture.serve(previous_tx_command()?)?;
     // The program kills the server when one transaction is decided and another is only prepared.
     let (port, pid) = (fixture.service.to_string(), old.process.id().to_string());
     fixture.run("abandon.py", &old, &[&port, &pid])?;
-    // Release 7b95caa could not commit a branch whose connection was open.
-    let prepared = if release == "7b95caa" { 2 } else { 1 };
-    ensure!(fixture.shop.run_sql("XA RECOVER")?.lines().count() == prepared);
+    ensure!(fixture.shop.run_sql("XA RECOVER")?.lines().count() == 1);
     let new = fixture.serve(quorate_command("tx")?)?;
     fixture.run("abandon.py", &new, &[&port, "await"])?;
     lists(&new, true, "")?;

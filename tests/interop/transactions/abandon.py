@@ -30,19 +30,18 @@ def main() -> None:
     calls: queue.Queue[tuple[str, str]] = queue.Queue()
 
     def note(headers: Message, body: str) -> int:
-        # Release 7b95caa stored bodies without their spaces.
-        calls.put((headers["Quorate-Action"], body.replace(" ", "")))
+        calls.put((headers["Quorate-Action"], body))
         return 200
 
     with service(port, note) as url:
         if what == "await":
             received = [calls.get(timeout=40) for _ in range(2)]
-            assert set(received) == {("confirm", '{"item":7}'), ("cancel", '{"item":7}')}, received
+            assert set(received) == {("confirm", '{"item": 7}'), ("cancel", '{"item": 7}')}, received
             return
         transactions = [with_step(house, url) for _ in range(1 if what == "step" else 2)]
     stores = []
     for row, transaction in enumerate(transactions if what != "step" else [], 1):
-        # The previous release cannot finish a MariaDB branch while its connection is open.
+        # The connections stay open, as those of a running program do.
         for store, amount in zip(house.stores(), (-10, 10), strict=True):
             sql = house.api.statements(transaction, store.name)
             work = f"UPDATE accounts SET balance = balance + {amount} WHERE id = {row}"

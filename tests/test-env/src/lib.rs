@@ -48,6 +48,17 @@ pub fn quorate_binary() -> Result<PathBuf> {
     Ok(path)
 }
 
+/// The binary of the last release, which `xtask/scripts/previous-release` builds.
+///
+/// # Errors
+/// If it has not been built.
+pub fn previous_release_binary() -> Result<PathBuf> {
+    let commit = include_str!("../../../xtask/last-release").trim();
+    let path = tool_cache_dir()?.join("releases").join(commit).join("quorate");
+    ensure!(path.exists(), "{} does not exist: run xtask/scripts/previous-release", path.display());
+    Ok(path)
+}
+
 /// The command that runs ZooKeeper `3.8` or `3.9`. The caller adds the path of a `zoo.cfg`.
 #[must_use]
 pub fn zookeeper_command(release: &str) -> Command {

@@ -155,7 +155,7 @@ fn full_tier_steps(commit: u64) -> Result<Vec<Step>> {
         step("all-long", LONG_TESTS).with_binary(BinaryProfile::Test),
         step("slow", "cargo xtask ignored slow").with_binary(BinaryProfile::Test),
         step("readers", "cargo xtask readers").with_binary(BinaryProfile::Test),
-        step("upgrade", "xtask/scripts/previous-releases && cargo xtask ignored upgrade")
+        step("upgrade", "xtask/scripts/previous-release && cargo xtask ignored upgrade")
             .with_binary(BinaryProfile::Test),
         step("upgrade-agents", UPGRADE_AGENTS).with_binary(BinaryProfile::Test),
         step("zookeeper-3.9", "cargo xtask ignored zookeeper-3.9").with_binary(BinaryProfile::Test),
@@ -197,9 +197,12 @@ fn full_tier_steps(commit: u64) -> Result<Vec<Step>> {
         step("counts", "cargo xtask counts"),
         step("installed", "tests/interop/deployment/install"),
         step("features", "xtask/scripts/features"),
-        step("api", "xtask/scripts/api 7b95caa && xtask/scripts/api 19ecdff3 && xtask/scripts/api f15539c9 && xtask/scripts/api 1bce80c0"),
+        step("api", "xtask/scripts/api"),
         step("plain-clone", format!("xtask/scripts/plain-clone {TEST_COMMAND}")),
-        step("benches", "cd benches/engines && cargo clippy --quiet --locked --all-targets -- -D warnings"),
+        step(
+            "benches",
+            "cd benches/engines && cargo clippy --quiet --locked --all-targets -- -D warnings",
+        ),
         step("dependencies", "xtask/scripts/dependencies"),
         step("workflows", "xtask/scripts/lint-workflows"),
         step("packaged-crates", "tests/interop/deployment/packaged-crates \"$QUORATE_BIN\"")
@@ -333,9 +336,8 @@ impl SimulatorSeeds {
     }
 }
 
-const UPGRADE_AGENTS: &str = "xtask/scripts/previous-releases && old=${QUORATE_CACHE:-$HOME/.cache/quorate}/releases && \
-    tests/interop/registry/agents-upgrade \"$QUORATE_BIN\" \"$old/7b95caa/quorate\" \"$old/19ecdff3/quorate\" \
-    \"$old/f15539c9/quorate\" \"$old/1bce80c0/quorate\"";
+const UPGRADE_AGENTS: &str = "previous=$(xtask/scripts/previous-release) && \
+    tests/interop/registry/agents-upgrade \"$QUORATE_BIN\" \"$previous\"";
 
 const SIMULATIONS: [SimulatorSeeds; 33] = [
     SimulatorSeeds { name: "standalone", command: "standalone --quiet", seeds: 400 },
@@ -455,7 +457,7 @@ pub(super) fn step(name: impl Into<String>, line: impl Into<String>) -> Step {
 const TEST_COMMAND: &str = "cargo test --workspace";
 
 /// All mutants take hours, so the full tier runs those of the crates that have changed since.
-const LAST_RELEASE: &str = "1bce80c0";
+const LAST_RELEASE: &str = include_str!("../../last-release").trim_ascii();
 
 const PACKAGED_BINARY: &str = "target/package/tree/usr/bin/quorate";
 

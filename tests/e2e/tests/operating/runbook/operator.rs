@@ -11,7 +11,7 @@ use std::thread;
 /// How the script performs a reload that several members may take at the same time.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Reloads {
-    /// It knows only the fields of release 1.1.
+    /// It reads only `member` and `lines`, and ignores `members`.
     OneByOne,
     AllAtOnce,
 }

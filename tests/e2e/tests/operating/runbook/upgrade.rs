@@ -1,97 +1,43 @@
-//! A rolling upgrade from earlier releases, under load.
+//! A rolling upgrade from the last release under load, and a rollback to it.
 
 use super::prepared;
-use anyhow::{Context, Result, ensure};
+use super::site::on_all_engines;
+use anyhow::{Result, ensure};
 use e2e::ensemble::Ensemble;
 use e2e::operator::wait_until;
-use e2e::servers::{ServerKind, tool_cache_dir};
+use e2e::servers::ServerKind;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
+use test_env::previous_release_binary;
 
-#[test]
-#[ignore = "needs the previous release"]
-fn no_write_is_lost_in_a_rolling_upgrade_from_7b95caa() -> Result<()> {
-    upgrade_each_engine("7b95caa")
+on_all_engines!(
+    #[ignore = "needs the previous release"]
+    no_write_is_lost_in_an_upgrade_and_a_rollback
+);
+on_all_engines!(
+    #[ignore = "needs the previous release"]
+    no_write_is_lost_in_an_upgrade_in_descending_order
+);
+on_all_engines!(
+    #[ignore = "needs the previous release"]
+    state_transfers_work_between_the_releases
+);
+
+fn no_write_is_lost_in_an_upgrade_and_a_rollback(kind: &ServerKind) -> Result<()> {
+    roll_under_load(kind, [1, 2, 3], &[None, Some(previous_release_binary()?), None])
 }
 
-#[test]
-#[ignore = "needs the previous release"]
-fn no_write_is_lost_in_a_rolling_upgrade_from_19ecdff3() -> Result<()> {
-    upgrade_each_engine("19ecdff3")
-}
-
-#[test]
-#[ignore = "needs the previous release"]
-fn no_write_is_lost_in_a_rolling_upgrade_from_1_0_and_a_rollback() -> Result<()> {
-    upgrade_each_engine(RELEASE_1_0)
-}
-
-#[test]
-#[ignore = "needs the previous release"]
-fn no_write_is_lost_in_a_rolling_upgrade_from_1_1_and_a_rollback() -> Result<()> {
-    upgrade_each_engine(RELEASE_1_1)
-}
-
-#[test]
-#[ignore = "needs the previous release"]
-fn state_transfers_work_between_this_release_and_1_x_in_both_directions() -> Result<()> {
-    for kind in [ServerKind::QUORATE, ServerKind::RAFT, ServerKind::PAXOS, ServerKind::TOTEM] {
-        for release in [RELEASE_1_0, RELEASE_1_1] {
-            transfer_both_ways(&kind, release).with_context(|| format!("{kind}, {release}"))?;
-        }
-    }
-    Ok(())
-}
-
-#[test]
-#[ignore = "needs the previous release"]
-fn large_ids_survive_an_upgrade_from_1_0_and_a_rollback() -> Result<()> {
-    for kind in [ServerKind::RAFT, ServerKind::PAXOS, ServerKind::TOTEM] {
-        upgrade_large_ids(&kind).with_context(|| kind.to_string())?;
-    }
-    Ok(())
-}
-
-/// 1.0 founds an ensemble while member 100 has older data. After an upgrade, a rollback and another
-/// upgrade, the founders still know that this voter is missing.
-fn upgrade_large_ids(kind: &ServerKind) -> Result<()> {
-    let mut ensemble = prepared(kind, 3)?;
-    let previous = Some(previous_binary(RELEASE_1_0)?);
-    for (n, id) in [1, 25, 100].into_iter().enumerate() {
-        ensemble.set_id(n, id)?;
-        ensemble.set_binary(n, previous.clone());
-    }
-    ensemble.start_all()?;
-    super::write(&ensemble, 2, "/old")?;
-    (0..3).try_for_each(|n| ensemble.kill(n))?;
-    ensemble.found_with_quorum();
-    for n in [0, 1] {
-        ensemble.replace_disk(n)?;
-        ensemble.start(n)?;
-    }
-    super::write(&ensemble, 0, "/new")?;
-    for (round, binary) in [None, previous, None].into_iter().enumerate() {
-        for n in [0, 1] {
-            ensemble.kill(n)?;
-            ensemble.set_binary(n, binary.clone());
-            ensemble.start(n)?;
-            super::write(&ensemble, n, &format!("/{round}-{n}"))?;
-        }
-    }
-    ensemble.start(2)?;
-    (0..3).try_for_each(|n| ensemble.wait_for_log(n, "two histories"))?;
-    ensemble.kill(2)?;
-    ensemble.replace_disk(2)?;
-    ensemble.start_all()?;
-    ensemble.check_all_have_znodes(&["/0-0", "/0-1", "/1-0", "/1-1", "/2-0", "/2-1", "/new"])
+/// Members exchange ids of 24 or more in another form.
+fn no_write_is_lost_in_an_upgrade_in_descending_order(kind: &ServerKind) -> Result<()> {
+    roll_under_load(kind, [100, 25, 1], &[None])
 }
 
 /// A member that lags is upgraded first, and after the others it is rolled back.
-fn transfer_both_ways(kind: &ServerKind, release: &str) -> Result<()> {
+fn state_transfers_work_between_the_releases(kind: &ServerKind) -> Result<()> {
     let mut ensemble = prepared(kind, 3)?;
-    let previous = Some(previous_binary(release)?);
+    let previous = Some(previous_release_binary()?);
     for n in 0..3 {
         ensemble.set_binary(n, previous.clone());
         ensemble.add_config_line(n, "commitLogCount=500");
@@ -124,27 +70,15 @@ fn transfer_both_ways(kind: &ServerKind, release: &str) -> Result<()> {
     ensemble.check_all_have_znodes(&Vec::from_iter(paths.iter().map(String::as_str)))
 }
 
-fn previous_binary(release: &str) -> Result<PathBuf> {
-    Ok(tool_cache_dir()?.join(format!("releases/{release}/quorate")))
-}
-
-fn upgrade_each_engine(release: &str) -> Result<()> {
-    for kind in [ServerKind::QUORATE, ServerKind::RAFT, ServerKind::PAXOS, ServerKind::TOTEM] {
-        for order in [[0, 1, 2], [2, 1, 0]] {
-            upgrade(&kind, release, order).with_context(|| format!("{kind}, {order:?}"))?;
-        }
-    }
-    Ok(())
-}
-
-fn upgrade(kind: &ServerKind, release: &str, order: [usize; 3]) -> Result<()> {
+/// Founds an ensemble with the last release, and gives it each of the binaries in a rolling restart,
+/// in the order of `ids`. `None` is this release.
+fn roll_under_load(kind: &ServerKind, ids: [u64; 3], binaries: &[Option<PathBuf>]) -> Result<()> {
     let mut ensemble = prepared(kind, 3)?;
-    let previous = previous_binary(release)?;
-    (0..3).for_each(|n| ensemble.set_binary(n, Some(previous.clone())));
+    for (n, id) in ids.into_iter().enumerate() {
+        ensemble.set_id(n, id)?;
+        ensemble.set_binary(n, Some(previous_release_binary()?));
+    }
     ensemble.start_all()?;
-    // Since 1.0: the upgrade, a rollback, and the upgrade again.
-    let can_roll_back = [RELEASE_1_0, RELEASE_1_1].contains(&release);
-    let binaries: &[_] = if can_roll_back { &[None, Some(previous), None] } else { &[None] };
     let (acknowledged, stop) = (Mutex::new(Vec::new()), AtomicBool::new(false));
     std::thread::scope(|scope| {
         for (n, address) in ensemble.addresses().into_iter().enumerate() {
@@ -153,7 +87,7 @@ fn upgrade(kind: &ServerKind, release: &str, order: [usize; 3]) -> Result<()> {
         }
         let rolled = binaries
             .iter()
-            .try_for_each(|binary| roll(&mut ensemble, order, binary.as_ref(), &acknowledged));
+            .try_for_each(|binary| roll(&mut ensemble, binary.as_ref(), &acknowledged));
         stop.store(true, Ordering::SeqCst);
         rolled
     })?;
@@ -166,11 +100,9 @@ fn upgrade(kind: &ServerKind, release: &str, order: [usize; 3]) -> Result<()> {
     ensemble.check_all_have_znodes(&paths.iter().map(String::as_str).collect::<Vec<_>>())
 }
 
-/// Restarts one member at a time with `binary`, or without one with this release. At each stage,
-/// every member must acknowledge writes.
+/// Restarts one member at a time. At each stage, every member must acknowledge writes.
 fn roll(
     ensemble: &mut Ensemble,
-    order: [usize; 3],
     binary: Option<&PathBuf>,
     acknowledged: &Mutex<Vec<String>>,
 ) -> Result<()> {
@@ -183,7 +115,7 @@ fn roll(
             Ok((0..3).all(|n| at(n) >= WRITES_PER_STAGE))
         })
     };
-    for n in order {
+    for n in 0..3 {
         all_write()?;
         ensemble.set_binary(n, binary.cloned());
         ensemble.restart(n)?;
@@ -217,5 +149,3 @@ fn write_until(
 /// Enough writes to make the members take snapshots during the upgrade. Each write takes three
 /// transactions.
 const WRITES_PER_STAGE: usize = 100;
-const RELEASE_1_0: &str = "f15539c9";
-const RELEASE_1_1: &str = "1bce80c0";
