@@ -70,8 +70,8 @@ fn state_transfers_work_between_the_releases(kind: &ServerKind) -> Result<()> {
     ensemble.check_all_have_znodes(&Vec::from_iter(paths.iter().map(String::as_str)))
 }
 
-/// Founds an ensemble with the last release, and gives it each of the binaries in a rolling restart,
-/// in the order of `ids`. `None` is this release.
+/// Founds an ensemble with the last release, and gives it each of the binaries in a rolling
+/// restart, in the order of `ids`. `None` is this release.
 fn roll_under_load(kind: &ServerKind, ids: [u64; 3], binaries: &[Option<PathBuf>]) -> Result<()> {
     let mut ensemble = prepared(kind, 3)?;
     for (n, id) in ids.into_iter().enumerate() {
