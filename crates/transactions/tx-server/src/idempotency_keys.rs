@@ -36,6 +36,8 @@ pub(crate) struct IdempotencyKeyStore {
 pub(crate) struct IdempotencyKeyLookup {
     client: Client,
     pub(crate) path: String,
+    /// The parent of `path`, if it did not exist.
+    missing_bucket: Option<String>,
     /// The data and the version of its znode, if the key is in use.
     bound: Option<(Bytes, i32)>,
     /// Whether creating the key would exceed the limit.
@@ -74,7 +76,17 @@ impl IdempotencyKeyStore {
         format!("{id} {}{reason}", (time + self.retention).as_millis())
     }
 
+    /// Reads a key that the caller may write next, and so creates its bucket.
     pub(crate) async fn read(&self, key: &str) -> Result<IdempotencyKeyLookup, Error> {
+        let key = self.find(key).await?;
+        if let Some(bucket) = &key.missing_bucket {
+            key.client.create_all(bucket).await?;
+        }
+        Ok(key)
+    }
+
+    /// Reads a key, and writes nothing.
+    pub(crate) async fn find(&self, key: &str) -> Result<IdempotencyKeyLookup, Error> {
         let hash = Sha256::digest(key);
         let name = u128::from_be_bytes(hash[1..17].try_into().expect("it has 32 bytes"));
         let bucket = format!("{}/{:02x}", self.parent_path(), hash[0]);
@@ -88,11 +100,9 @@ impl IdempotencyKeyStore {
             found => found.map(|(data, stat)| (data, stat.version)),
         };
         let siblings = siblings.await?.map(|stat| stat.num_children.cast_unsigned());
-        if siblings.is_none() {
-            client.create_all(&bucket).await?;
-        }
+        let missing_bucket = if siblings.is_none() { Some(bucket) } else { None };
         let is_over_limit = bound.is_none() && siblings >= Some(self.count_max.div_ceil(256));
-        Ok(IdempotencyKeyLookup { client, path, bound, is_over_limit })
+        Ok(IdempotencyKeyLookup { client, path, missing_bucket, bound, is_over_limit })
     }
 
     /// Binds an idempotency key to a transaction whose timeout is `time`. Returns false if another

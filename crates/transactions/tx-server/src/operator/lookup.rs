@@ -83,7 +83,7 @@ impl TransactionService {
     /// Transactions and sagas have separate keys, so a text may match more than one.
     pub(crate) async fn search(&self, text: &str) -> Result<Vec<Summary>, ApiError> {
         let mut found = self.sagas.find_by_key(text).await?;
-        let by_key = self.keys.read(text).await?.transaction().map(show_id);
+        let by_key = self.keys.find(text).await?.transaction().map(show_id);
         for id in by_key.as_deref().into_iter().chain([text.trim()]) {
             match self.sagas.summarize(id).await {
                 Err(ApiError::Bad(_) | ApiError::NoTransaction(_)) => {}

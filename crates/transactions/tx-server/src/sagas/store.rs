@@ -104,7 +104,7 @@ impl SagaStore {
             list.saga_mut().is_suspended = true;
             return Ok(VersionedRecord::unfinished(list));
         }
-        let ended = self.ended[name.kind as usize].read(&name.hash).await?;
+        let ended = self.ended[name.kind as usize].find(&name.hash).await?;
         let record = ended.id_and_reason().map_or(SagaRecord::Missing, |(id, reason)| {
             SagaRecord::Ended { id: id.to_owned(), reason: reason.map(str::to_owned) }
         });
