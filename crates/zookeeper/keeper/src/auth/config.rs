@@ -1,7 +1,7 @@
 //! Access control settings, authentication (which identities a connection has proved) and
 //! authorization (whether an ACL allows an operation).
 //!
-//! The `keeper` crate decides the order of these checks and their error codes.
+//! The callers in this crate decide the order of these checks and their error codes.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
