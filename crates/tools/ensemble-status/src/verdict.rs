@@ -11,6 +11,7 @@ mod election;
 mod links;
 mod next_step;
 mod refusals;
+mod releases;
 mod roster;
 mod shared_ids;
 mod status;
@@ -86,6 +87,7 @@ impl HealthAssessment {
         problems.extend(state.members.iter().filter_map(differing_settings_warning));
         problems.extend(state.members.iter().flat_map(alarm_messages));
         problems.extend(refusals::refusal_messages(state));
+        problems.extend(releases::skipped_release_messages(state));
         problems.extend(state.members.iter().filter_map(multicast_warning));
         problems.extend(transfers.into_values());
         let (health, summary) = summarize_health(&members, &self.roster, &problems);

@@ -217,7 +217,7 @@ impl ClusterView {
     pub(crate) fn require_supported_agents(&self) -> Result<(), String> {
         let Some(agent) = &self.unsupported_agent else { return Ok(()) };
         Err(format!(
-            "the agent {agent} runs a release before 1.2, which cannot work with this one: upgrade \
+            "the agent {agent} runs a release before 1.2, which must not run beside this one: upgrade \
              all agents to 1.2 first, or stop them all and start them with this release. If that \
              agent is gone, remove it with `quorate agent force-leave`"
         ))

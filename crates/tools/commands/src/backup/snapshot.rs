@@ -147,7 +147,7 @@ pub(crate) fn load(path: &Path, begun: Option<Zxid>) -> Result<TreeSnapshot> {
 pub(crate) fn open_snapshot(path: &Path) -> Result<SnapshotReader<ReadOnlyDisk>> {
     let compression = detect_compression(path)?;
     let size = std::fs::metadata(path).with_context(|| path.display().to_string())?.len();
-    let disk = ReadOnlyDisk::new(progress_line(&format!("reading {}", path.display()), size));
+    let disk = ReadOnlyDisk::new(progress_line("reading the snapshot", size));
     SnapshotReader::open(&disk, path, compression).map_err(reword_corruption_error)
 }
 

@@ -146,6 +146,8 @@ fn one_way_state(
 fn why_untested(report: &MemberPollReport) -> &'static str {
     if report.refused_words.contains(&Word::Qsts) {
         "does not allow qsts"
+    } else if report.is_quorate() {
+        "runs a release before 1.2"
     } else {
         "runs ZooKeeper"
     }

@@ -64,6 +64,24 @@ fn in_sync(state: &MonitorState) -> Vec<Option<bool>> {
 }
 
 #[test]
+fn a_member_before_1_2_beside_a_later_one_is_a_problem() {
+    let problems = |releases: [&str; 3]| {
+        let members = (1..).zip(["leader", "follower", "follower"]).zip(releases);
+        let state = polled(members.map(|((id, role), release)| {
+            let version = format!("3.9.5-quorate-{release}");
+            Some(MemberStatus { version, ..member(id, role, 3) })
+        }));
+        super::overview(&state, 0).problems
+    };
+    assert!(problems(["1.2.0", "1.3.0", "1.10.0"]).is_empty());
+    assert!(problems(["1.1.0", "1.1.0", "1.1.0"]).is_empty());
+    for old in ["0.1.0", "1.0.0", "1.1.0-1bce80c0"] {
+        let [problem] = &problems(["1.3.0", old, "1.3.0"])[..] else { panic!("{old}") };
+        assert!(problem.starts_with("Member 2 runs a release before 1.2"), "{problem}");
+    }
+}
+
+#[test]
 fn members_on_which_no_leader_has_reported_are_not_blamed() {
     // ZooKeeper's leader does not list its followers.
     let silent_leader = MemberStatus { synced: None, ..member(1, "leader", 3) };

@@ -103,9 +103,10 @@ fn a_link_without_a_test_is_unknown_and_is_named() {
     downgrade(&mut mixed, 3);
     assert_eq!(answers(mixed.clone()), [Some(true); 3]);
     downgrade(&mut mixed, 2);
+    mixed[1].version = "3.9.5-quorate-0.1.0".to_owned();
     assert_eq!(answers(mixed.clone()), [None, Some(true), Some(true)]);
     expect![
-        "2 of 3 voters would remain, but they may not reach each other. The link between 2 and 3 is unknown: member 2 runs ZooKeeper, and member 3 runs ZooKeeper."
+        "2 of 3 voters would remain, but they may not reach each other. The link between 2 and 3 is unknown: member 2 runs a release before 1.2, and member 3 runs ZooKeeper."
     ]
     .assert_eq(&reason(mixed, 1));
 
