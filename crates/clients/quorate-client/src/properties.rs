@@ -154,9 +154,8 @@ impl RawProperties {
     fn read_file(&mut self, path: &Path) -> Result<(), Error> {
         let name = path.display().to_string();
         let bytes = std::fs::read(path).map_err(|error| properties_error(&name, error))?;
-        let messages =
-            java_config::decode(&bytes).map_err(|error| properties_error(&name, error))?;
-        self.parse_and_add(&name, &messages)
+        let text = java_config::decode(&bytes).map_err(|error| properties_error(&name, error))?;
+        self.parse_and_add(&name, &text)
     }
 
     fn parse_and_add(&mut self, name: &str, text: &DecodedText) -> Result<(), Error> {

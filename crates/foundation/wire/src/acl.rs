@@ -29,9 +29,9 @@ pub mod perms {
     ///
     /// # Errors
     /// The first unknown letter.
-    pub fn from_letters(messages: &str) -> Result<i32, char> {
-        messages.chars().try_fold(0, |bits, message| {
-            Ok(bits | LETTERS.iter().find(|(_, known)| *known == message).ok_or(message)?.0)
+    pub fn from_letters(letters: &str) -> Result<i32, char> {
+        letters.chars().try_fold(0, |bits, letter| {
+            Ok(bits | LETTERS.iter().find(|(_, known)| *known == letter).ok_or(letter)?.0)
         })
     }
 

@@ -80,7 +80,7 @@ pub(crate) struct MemberIntroduction {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct AdmissionGossip {
     pub(crate) folded: FoldedRecords,
-    /// The same with ids in full; `None` if folding changes no id, or the sender runs 1.0.
+    /// The same with ids in full; `None` if folding changes no id.
     pub(crate) full: Option<MemberRecords>,
 }
 

@@ -74,7 +74,10 @@ fn errors_name_the_line_and_no_value() {
             "A { x.Y required a=\"${nope}b\"; };",
             "line 1: ${…} refers to a property that no -D flag sets",
         ),
-        ("A { x.Y required\na=\"caf\u{fffd}\"; };", "line 2: a name or value is not valid UTF-8"),
+        (
+            "A { x.Y required\na=\"caf\u{fffd}\"; };",
+            "line 2: a name or value is not valid UTF-8: save the file as UTF-8",
+        ),
         ("A x.Y required; };", "line 1: { expected, not a word"),
         (
             "A { x.Y; };",

@@ -75,7 +75,9 @@ impl<'a> Tokenizer<'a> {
         if let Token::Word(word) = &self.next
             && word.contains(char::REPLACEMENT_CHARACTER)
         {
-            return Err(self.error("a name or value is not valid UTF-8".to_owned()));
+            return Err(
+                self.error("a name or value is not valid UTF-8: save the file as UTF-8".to_owned())
+            );
         }
         Ok(())
     }
