@@ -15,9 +15,9 @@ use client_core::{CacheChange, CachedNode, EphemeralZnode};
 /// let member = group.join("worker-7", "10.0.0.7:80").await?;
 /// let others = group.members().await?;
 /// println!("{:?}", others.now());
-/// let mut moves = others.moves();
+/// let mut events = others.events();
 /// tokio::select! {
-///     Some(MembershipEvent::Left(gone)) = moves.next() => println!("{} is gone", gone.name),
+///     Some(MembershipEvent::Left(gone)) = events.next() => println!("{} is gone", gone.name),
 ///     loss = member.lost() => return Err(loss),
 /// }
 /// # Ok(())
