@@ -127,3 +127,31 @@ fn an_empty_member_does_not_wait_for_its_disk_from_before_a_recovery() {
         cluster.assert_all_applied(&["a"]);
     }
 }
+
+/// Three of five members meet an old disk before the survivor, so the quorum needs their votes.
+#[test]
+fn empty_members_stop_waiting_once_they_learn_of_a_recovery() {
+    let mut cluster = guarded(5);
+    cluster.prepare_disk(4, (3, 3), &[(z(3, 1), "lost")]);
+    cluster.set_identity(4, 77);
+    let state = StoredEnsembleState::parse(
+        "voters=1,2,3,4,5\ngeneration=4,4\nseen=1,4\nseen=2,4\nseen=3,4\n",
+    );
+    cluster.set_ensemble_state(4, &state.expect("a good text"));
+    cluster.prepare_disk(5, (RECOVERY_EPOCH, RECOVERY_EPOCH), &[(z(RECOVERY_EPOCH, 1), "a")]);
+    cluster.set_identity(5, 55);
+    cluster.set_ensemble_state(5, &StoredEnsembleState::recovered_in_epoch(RECOVERY_EPOCH));
+    for id in [4, 1, 2, 3, 5] {
+        cluster.restart(id);
+        cluster.set_bootstrap(id, BootstrapPolicy::Never);
+        cluster.run_until_stable();
+    }
+    assert_eq!(cluster.serving(), []);
+
+    cluster.replace_disk(4);
+    cluster.restart(4);
+    cluster.set_bootstrap(4, BootstrapPolicy::Never);
+    cluster.run_until_stable();
+    assert_eq!(cluster.serving(), [1, 2, 3, 4, 5]);
+    cluster.assert_all_applied(&["a"]);
+}
