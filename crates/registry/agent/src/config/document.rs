@@ -97,7 +97,8 @@ pub fn parse_document(
     if bytes.as_ref().len() > DOCUMENT_SIZE_MAX_BYTES {
         return Err(refuse(format!("the document is larger than {DOCUMENT_SIZE_MAX_BYTES} bytes")));
     }
-    let text = text_files::decode(bytes.as_ref()).map_err(|error| refuse(error.to_string()))?;
+    let text = text_files::decode(bytes.as_ref())
+        .map_err(|error| locate_encoding_error(bytes.as_ref(), error))?;
     let text = text.replace("\r\n", "\n");
     let lines = LineOffsets::new(&text);
     match (text.trim_start().chars().next(), format) {
@@ -108,6 +109,12 @@ pub fn parse_document(
         }
         (None, _) | (Some(_), Format::Hcl) => hcl::parse(&text, &lines),
     }
+}
+
+fn locate_encoding_error(bytes: &[u8], error: text_files::EncodingError) -> SyntaxError {
+    let before = bytes.utf8_chunks().next().map_or("", |chunk| chunk.valid());
+    let offset = if before.len() < bytes.len() { before.len() } else { 0 };
+    LineOffsets::new(before).error(offset, &error.to_string())
 }
 
 /// The offsets at which the lines of a text start.
