@@ -3,7 +3,7 @@
 
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeMap;
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
@@ -22,13 +22,49 @@ pub fn send(
     for (name, value) in headers {
         head += &format!("{name}: {value}\r\n");
     }
+    let response = exchange(address, &head, body.as_bytes())?;
+    Ok((response.status, String::from_utf8(response.body)?))
+}
+
+/// Sends a request line with its headers, and a body. The server must close the connection after
+/// its response.
+///
+/// # Errors
+/// If no response arrives in time.
+pub fn exchange(address: impl ToSocketAddrs, head: &str, body: &[u8]) -> Result<Response> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(RESPONSE_TIME_MAX))?;
-    stream.write_all(format!("{head}Content-Length: {}\r\n\r\n{body}", body.len()).as_bytes())?;
-    let response = io::read_to_string(stream)?;
-    let (head, body) = response.split_once("\r\n\r\n").context("the response is incomplete")?;
-    let status = head.split(' ').nth(1).context("the response has no status")?;
-    Ok((status.parse()?, body.to_owned()))
+    let head = format!("{head}Content-Length: {}\r\n\r\n", body.len());
+    stream.write_all(&[head.as_bytes(), body].concat())?;
+    let mut bytes = Vec::new();
+    stream.read_to_end(&mut bytes)?;
+    let end = bytes.windows(4).position(|four| four == b"\r\n\r\n");
+    let end = end.context("the response is incomplete")?;
+    let head = str::from_utf8(&bytes[..end])?.to_ascii_lowercase();
+    let status = head.split(' ').nth(1).context("the response has no status")?.parse()?;
+    Ok(Response { status, head, body: bytes.split_off(end + 4) })
+}
+
+/// A response that a test has received.
+#[derive(Debug)]
+pub struct Response {
+    /// The status code.
+    pub status: u16,
+    /// The status line and the headers, in lower case.
+    pub head: String,
+    /// The body as it was sent.
+    pub body: Vec<u8>,
+}
+
+impl Response {
+    /// Parses the body.
+    ///
+    /// # Errors
+    /// If it is not JSON.
+    pub fn json(&self) -> Result<serde_json::Value> {
+        serde_json::from_slice(&self.body)
+            .with_context(|| String::from_utf8_lossy(&self.body).into_owned())
+    }
 }
 
 /// A request that a service of a test has received.

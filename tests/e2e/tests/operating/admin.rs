@@ -3,14 +3,14 @@
 
 use anyhow::{Context, Result, bail, ensure};
 use e2e::ensemble::Ensemble;
+use e2e::http::{self, Response};
 use e2e::operator::{wait_until, wait_within};
 use e2e::play::Client;
 use e2e::program::{Request, RequestField};
 use e2e::servers::{Config, Server, ServerKind, reference_kind};
 use serde_json::Value as Json;
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{Read, Write};
-use std::net::{Ipv4Addr, SocketAddr, TcpStream};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 use std::time::Duration;
 use test_env::free_port;
@@ -23,45 +23,18 @@ pub(crate) const SUPER: &str =
     "DigestAuthenticationProvider.superDigest=super:0bX78nEegDzJM3ju0iLBEJdWzjg=";
 const AUTHORIZATION: &str = "Authorization: digest super:pw\r\n";
 
-/// An HTTP response.
-pub(crate) struct Answer {
-    pub(crate) status: u16,
-    head: String,
-    pub(crate) body: Vec<u8>,
-}
-
-impl Answer {
-    pub(crate) fn json(&self) -> Result<Json> {
-        serde_json::from_slice(&self.body)
-            .with_context(|| String::from_utf8_lossy(&self.body).into_owned())
-    }
-}
-
 pub(crate) fn ask(
     address: SocketAddr,
     method: &str,
     path: &str,
     head: &str,
     body: &[u8],
-) -> Result<Answer> {
-    let mut socket = TcpStream::connect(address)?;
-    socket.set_read_timeout(Some(Duration::from_secs(60)))?;
-    let length = body.len();
-    let request = format!(
-        "{method} {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Length: {length}\r\n\
-         {head}\r\n"
-    );
-    socket.write_all(request.as_bytes())?;
-    socket.write_all(body)?;
-    let mut answer = Vec::new();
-    socket.read_to_end(&mut answer)?;
-    let end = answer.windows(4).position(|four| four == b"\r\n\r\n").context("no header")?;
-    let head = String::from_utf8(answer[..end].to_vec())?.to_ascii_lowercase();
-    let status = head.split(' ').nth(1).context("no status")?.parse()?;
-    Ok(Answer { status, head, body: answer.split_off(end + 4) })
+) -> Result<Response> {
+    let head = format!("{method} {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n{head}");
+    http::exchange(address, &head, body)
 }
 
-fn get(address: SocketAddr, command: &str) -> Result<Answer> {
+fn get(address: SocketAddr, command: &str) -> Result<Response> {
     ask(address, "GET", &format!("/commands/{command}"), "", &[])
 }
 
@@ -277,7 +250,7 @@ fn snapshot(admin: SocketAddr) -> Result<Vec<u8>> {
     Ok(answer.body)
 }
 
-fn restore(admin: SocketAddr, snapshot: &[u8]) -> Result<Answer> {
+fn restore(admin: SocketAddr, snapshot: &[u8]) -> Result<Response> {
     ask(admin, "POST", "/commands/restore", AUTHORIZATION, snapshot)
 }
 
