@@ -6,6 +6,10 @@
 use crate::view::OrderingMode;
 use std::fmt;
 
+/// What an operator can do about a member whose release is too old to work with this one.
+pub const UPGRADE_ADVICE: &str =
+    "upgrade through 1.2, or stop all members and upgrade them together";
+
 /// The engine that an ensemble runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum EngineKind {

@@ -28,7 +28,7 @@ mod standalone;
 mod view;
 
 pub use bootstrap::BootstrapPolicy;
-pub use capabilities::{Capabilities, EngineKind, LogFormat};
+pub use capabilities::{Capabilities, EngineKind, LogFormat, UPGRADE_ADVICE};
 pub use codec::ANNOUNCED;
 pub use contract::{Addresses, Input, ItemBytes, LinkId, Output, PortId, Proposal, RequestTag};
 pub use extra_registers::{EXTRA_REGISTERS, parse_extra_registers};

@@ -42,7 +42,7 @@ use crate::introduction::{MemberIntroduction, VotersAndLearners};
 use crate::journal_cursor::JournalSequencer;
 use crate::limits::ReplicationLimits;
 use base::{Lsn, NodeId, Rng, Time};
-use broadcast::{Output, RecoveredJournal};
+use broadcast::{Output, RecoveredJournal, UPGRADE_ADVICE};
 use bytes::Bytes;
 use files::ConfigFileComparison;
 use founding::BootstrapState;
@@ -460,10 +460,6 @@ impl AdmissionState {
 fn emit_notice(notice: OperatorNotice, out: &mut Vec<Output>) {
     crate::emit(trace::EnsembleEvent::Notice(notice), out);
 }
-
-/// What an operator can do about a member whose release is too old to work with this one.
-pub const UPGRADE_ADVICE: &str =
-    "upgrade through 1.2, or stop all members and upgrade them together";
 
 /// How many election timeouts a quorum of empty members waits for the other voters.
 const GRACE_TIMEOUTS: u32 = 2;

@@ -40,7 +40,7 @@ pub mod view;
 mod window;
 
 pub use admission::{
-    AdmissionState, ConfigFileSummary, LOST, UPGRADE_ADVICE, founding_registers, member_registers,
+    AdmissionState, ConfigFileSummary, LOST, founding_registers, member_registers,
 };
 pub use base_candidates::CompactionPoints;
 pub use broadcast::{MembershipStatus, SettingDifference};

@@ -26,6 +26,7 @@ use crate::{Health, Member, MemberPollReport, Overview, Role};
 use broadcast::EngineKind;
 use links::MemberLinks;
 use member_status::{Alarm, Word};
+use releases::short_version;
 use roster::QuorumStatus;
 use std::collections::{BTreeMap, BTreeSet};
 use trace::RefusalReason;
@@ -176,17 +177,6 @@ fn member_row(polled: &PolledMember) -> Member {
             .certificate_expiry
             .map(|seconds| u64::try_from(seconds).unwrap_or(0).saturating_mul(1_000)),
         ..base
-    }
-}
-
-/// The product and its release. Quorate's commit is shown too; ZooKeeper's has 40 digits.
-fn short_version(version: &str) -> String {
-    match version.split_once("-quorate-") {
-        Some((_, own)) => match own.rsplit_once('-') {
-            Some((release, commit)) => format!("Quorate {release} ({commit})"),
-            None => format!("Quorate {own}"),
-        },
-        None => format!("ZooKeeper {}", version.split('-').next().unwrap_or(version)),
     }
 }
 

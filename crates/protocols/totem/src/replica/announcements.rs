@@ -10,8 +10,7 @@ use super::message::LinkMessage;
 use super::settings::{AnnouncedSettings, SettingsSource};
 use super::slow_member::MemberHealth;
 use base::{Lsn, NodeId, Time};
-use broadcast::{LinkId, Output};
-use replication::UPGRADE_ADVICE;
+use broadcast::{LinkId, Output, UPGRADE_ADVICE};
 use trace::RefusalReason;
 
 /// The last announcement on a connection.

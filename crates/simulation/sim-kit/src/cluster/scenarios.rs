@@ -120,7 +120,7 @@ pub fn refuses_peer_until_it_introduces_itself<P: ClusterProtocol>() {
     cluster.net.refuse_dials(1, 2);
     cluster.start(1);
     let refused = call_without_introduction(&mut cluster);
-    assert_refused(&mut cluster, refused, replication::UPGRADE_ADVICE);
+    assert_refused(&mut cluster, refused, broadcast::UPGRADE_ADVICE);
     assert!(cluster.has_refusal(1, RefusalReason::IncompatibleRelease));
     cluster.take_events(1);
 

@@ -36,7 +36,7 @@ fn a_member_that_offers_no_feed_is_refused_with_advice() {
     let mut cluster = serving_alone();
     let link = cluster.dial_as(2, 1);
     announce(&mut cluster, link, &LINES_OF_1_0);
-    assert_refused(&mut cluster, link, replication::UPGRADE_ADVICE);
+    assert_refused(&mut cluster, link, broadcast::UPGRADE_ADVICE);
     assert!(cluster.has_refusal(1, RefusalReason::IncompatibleRelease));
     decide(&mut cluster, 1, "b");
 }
