@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use storage::{DataDirs, Disk, DiskFile, Error, list_snapshots, write_text};
 
 /// Locates each engine's data. The data is either directly in the member's directories, or in a
-/// subdirectory of them ([`broadcast::Capabilities::folder`]).
+/// subdirectory of them ([`broadcast::Capabilities::directory`]).
 #[derive(Clone, Debug)]
 pub struct EngineDirs {
     /// The member's `dataDir` and `dataLogDir`.
