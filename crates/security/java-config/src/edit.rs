@@ -23,8 +23,8 @@ pub fn write_entry(key: &str, value: &str) -> String {
 /// Does not support UTF-16 files.
 #[must_use]
 pub fn without_entries(bytes: &[u8], goes: impl Fn(&str) -> bool) -> Vec<u8> {
-    let Ok(messages) = decode(bytes) else { return bytes.to_vec() };
-    let text = messages.as_str();
+    let Ok(decoded) = decode(bytes) else { return bytes.to_vec() };
+    let text = decoded.as_str();
     let mut gone = vec![false; physical_lines(text).count() + 1];
     for entry in entries(text) {
         if unescape(entry.split().0).is_ok_and(|key| goes(trim(&key))) {

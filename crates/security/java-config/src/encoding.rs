@@ -115,7 +115,7 @@ mod tests {
 
     #[test]
     fn text_beyond_ascii_has_two_readings_unless_its_encoding_is_certain() {
-        let read = |messages: &DecodedText| messages.unescape_and_trim(messages.as_str());
+        let read = |decoded: &DecodedText| decoded.unescape_and_trim(decoded.as_str());
         let bytes = decode("\\u0041é ".as_bytes()).unwrap();
         assert_eq!(read(&bytes), Ok(("Aé".to_owned(), Some("AÃ©".to_owned()))));
         assert_eq!(read(&decode(b"\xe9").unwrap()), Ok(("é".to_owned(), None)));
@@ -134,8 +134,8 @@ mod tests {
     proptest! {
         #[test]
         fn utf_8_round_trips(text in any::<String>()) {
-            let messages = text.bytes().map(char::from).collect::<String>();
-            prop_assert_eq!(as_utf_8(&messages), Some(text));
+            let characters = text.bytes().map(char::from).collect::<String>();
+            prop_assert_eq!(as_utf_8(&characters), Some(text));
         }
 
         #[test]
@@ -148,9 +148,9 @@ mod tests {
             text in "([a-c=: #!\\\\\r\n]|u00|\u{e9}|\u{1f600}|\u{20ac}){0,40}",
         ) {
             let read = |bytes: &[u8]| -> Vec<_> {
-                let messages = decode(bytes).unwrap();
+                let decoded = decode(bytes).unwrap();
                 let entry = |(key, value): (&str, &str)| (unescape(key), unescape(value));
-                entries(messages.as_str()).map(|line| entry(line.split())).collect()
+                entries(decoded.as_str()).map(|line| entry(line.split())).collect()
             };
             let file = utf_16(&text);
             let written = for_zookeeper(&file);

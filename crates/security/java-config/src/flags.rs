@@ -20,8 +20,8 @@ pub struct FlagToken<P> {
 
 /// Splits a text into words.
 pub fn split_flags(text: &str) -> impl Iterator<Item = String> {
-    let messages: Vec<(Option<char>, ())> = text.chars().map(|c| (Some(c), ())).collect();
-    split_words(&messages).into_iter().map(|token| token.text)
+    let characters: Vec<(Option<char>, ())> = text.chars().map(|c| (Some(c), ())).collect();
+    split_words(&characters).into_iter().map(|token| token.text)
 }
 
 /// The environment variables that every JVM reads by itself, regardless of how it is started. The
@@ -33,12 +33,12 @@ pub const OPTION_VARIABLES: [&str; 3] = ["JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS"
 #[must_use]
 pub fn options_as_flags(text: &str) -> String {
     let (mut words, mut quote) = (vec![String::new()], None);
-    for message in text.chars() {
-        match (quote, message) {
-            (None, '"' | '\'') => quote = Some(message),
-            (Some(open), _) if message == open => quote = None,
-            (None, _) if message.is_ascii_whitespace() => words.push(String::new()),
-            _ => words.last_mut().into_iter().for_each(|word| word.push(message)),
+    for character in text.chars() {
+        match (quote, character) {
+            (None, '"' | '\'') => quote = Some(character),
+            (Some(open), _) if character == open => quote = None,
+            (None, _) if character.is_ascii_whitespace() => words.push(String::new()),
+            _ => words.last_mut().into_iter().for_each(|word| word.push(character)),
         }
     }
     let quoted = |word: &String| match ['"', '\''].into_iter().find(|quote| !word.contains(*quote))
@@ -52,25 +52,25 @@ pub fn options_as_flags(text: &str) -> String {
 /// Splits characters, each paired with its position, into words. `None` marks an unknown part of a
 /// word, such as an expansion that only a shell can evaluate.
 #[must_use]
-pub fn split_words<P: Clone>(messages: &[(Option<char>, P)]) -> Vec<FlagToken<P>> {
+pub fn split_words<P: Clone>(characters: &[(Option<char>, P)]) -> Vec<FlagToken<P>> {
     let mut tokens = Vec::new();
     let mut token: Option<FlagToken<P>> = None;
-    let mut rest = messages;
-    while let Some(((message, at), after)) = rest.split_first() {
+    let mut rest = characters;
+    while let Some(((character, at), after)) = rest.split_first() {
         rest = after;
-        if message.is_some_and(|c| c.is_ascii_whitespace()) {
+        if character.is_some_and(|c| c.is_ascii_whitespace()) {
             tokens.extend(token.take());
             continue;
         }
-        let held = quoted_text(*message, after, token.is_none());
+        let held = quoted_text(*character, after, token.is_none());
         let new = || FlagToken { text: String::new(), is_whole: true, at: at.clone() };
         let token = token.get_or_insert_with(new);
         match held {
             Some(held) => {
-                held.iter().for_each(|(message, _)| token.push(*message));
+                held.iter().for_each(|(character, _)| token.push(*character));
                 rest = &after[held.len() + 1..];
             }
-            None => token.push(*message),
+            None => token.push(*character),
         }
     }
     tokens.extend(token);
@@ -78,8 +78,8 @@ pub fn split_words<P: Clone>(messages: &[(Option<char>, P)]) -> Vec<FlagToken<P>
 }
 
 impl<P> FlagToken<P> {
-    fn push(&mut self, message: Option<char>) {
-        match message {
+    fn push(&mut self, character: Option<char>) {
+        match character {
             Some(c) if self.is_whole => self.text.push(c),
             Some(_) => {}
             None => self.is_whole = false,
@@ -95,10 +95,10 @@ fn quoted_text<P>(
     begins_a_word: bool,
 ) -> Option<&[(Option<char>, P)]> {
     let quote = quote.filter(|c| matches!(c, '"' | '\''))?;
-    let end = after.iter().position(|(message, _)| *message == Some(quote))?;
+    let end = after.iter().position(|(character, _)| *character == Some(quote))?;
     let held = &after[..end];
     let is_blank =
-        |(message, _): &(Option<char>, P)| message.is_some_and(|c| c.is_ascii_whitespace());
+        |(character, _): &(Option<char>, P)| character.is_some_and(|c| c.is_ascii_whitespace());
     (begins_a_word || held.iter().any(is_blank)).then_some(held)
 }
 
@@ -126,18 +126,19 @@ mod tests {
 
     #[test]
     fn a_word_with_an_unknown_part_says_so() {
-        let messages = [(Some('a'), 1), (None, 2), (Some('b'), 3), (Some(' '), 4), (Some('c'), 5)];
+        let characters =
+            [(Some('a'), 1), (None, 2), (Some('b'), 3), (Some(' '), 4), (Some('c'), 5)];
         let read: Vec<_> =
-            split_words(&messages).into_iter().map(|w| (w.text, w.is_whole, w.at)).collect();
+            split_words(&characters).into_iter().map(|w| (w.text, w.is_whole, w.at)).collect();
         assert_eq!(read, [("a".to_owned(), false, 1), ("c".to_owned(), true, 5)]);
     }
 
     proptest! {
         #[test]
         fn splitting_adds_no_characters(text in "[-Da= \t\"'é]{0,60}") {
-            let messages = text.chars().filter(|c| !c.is_ascii_whitespace()).count();
+            let characters = text.chars().filter(|c| !c.is_ascii_whitespace()).count();
             let read: String = split_flags(&text).collect();
-            prop_assert!(read.chars().filter(|c| !c.is_ascii_whitespace()).count() <= messages);
+            prop_assert!(read.chars().filter(|c| !c.is_ascii_whitespace()).count() <= characters);
         }
     }
 }

@@ -112,12 +112,12 @@ pub(crate) const METRICS_HINT: &str =
 
 /// Splits the pieces into words.
 pub(crate) fn split_into_words(fragments: &[LocatedText]) -> Vec<LocatedWord> {
-    let messages = fragments.iter().flat_map(|fragment| {
+    let characters = fragments.iter().flat_map(|fragment| {
         let unknown = fragment.text.is_none().then_some(None);
         let known = fragment.text.iter().flat_map(|text| text.chars()).map(Some);
-        known.chain(unknown).map(|message| (message, &fragment.at))
+        known.chain(unknown).map(|character| (character, &fragment.at))
     });
-    let words = java_config::split_words(&messages.collect::<Vec<_>>()).into_iter();
+    let words = java_config::split_words(&characters.collect::<Vec<_>>()).into_iter();
     words
         .map(|java_config::FlagToken { text, is_whole, at: location }| LocatedWord {
             text,

@@ -60,8 +60,8 @@ pub fn read(name: &str, bytes: &[u8]) -> Properties {
         let error = fail(None, wrong, format!("at most {FILE_SIZE_MAX_BYTES} bytes"));
         return Properties { entries: Vec::new(), errors: vec![error] };
     }
-    let messages = match java_config::decode(bytes) {
-        Ok(messages) => messages,
+    let decoded = match java_config::decode(bytes) {
+        Ok(decoded) => decoded,
         Err(wrong) => {
             let error =
                 fail(None, wrong.to_string(), "a file that is entirely UTF-8 or UTF-16".to_owned());
@@ -69,7 +69,7 @@ pub fn read(name: &str, bytes: &[u8]) -> Properties {
         }
     };
     let (mut entries, mut errors) = (Vec::new(), Vec::new());
-    for entry in java_config::entries(messages.as_str()) {
+    for entry in java_config::entries(decoded.as_str()) {
         let line = entry.line;
         if entries.len() == ENTRIES_MAX {
             let wrong = "too many entries".to_owned();
@@ -86,7 +86,7 @@ pub fn read(name: &str, bytes: &[u8]) -> Properties {
             continue;
         }
         let (key, value) = entry.split();
-        match (messages.unescape_and_trim(key), messages.unescape_and_trim(value)) {
+        match (decoded.unescape_and_trim(key), decoded.unescape_and_trim(value)) {
             (Ok((key, _)), Ok((value, latin_1))) => {
                 entries.push(Entry { key, value, latin_1, line });
             }

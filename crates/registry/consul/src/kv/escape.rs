@@ -14,12 +14,12 @@ pub(crate) fn escape(text: &str) -> String {
     }
     let is_reserved = matches!(text, "." | "..");
     let mut name = String::with_capacity(text.len());
-    for message in text.chars() {
-        if is_plain(message) && !is_reserved {
-            name.push(message);
+    for character in text.chars() {
+        if is_plain(character) && !is_reserved {
+            name.push(character);
             continue;
         }
-        for byte in message.encode_utf8(&mut [0; 4]).bytes() {
+        for byte in character.encode_utf8(&mut [0; 4]).bytes() {
             name.push_str(percent_encode_byte(byte));
         }
     }
@@ -38,9 +38,9 @@ pub(crate) fn unescape(name: &str) -> Option<String> {
 
 /// Whether a character needs no escape: ZooKeeper accepts it in names, and it has no special
 /// meaning here.
-fn is_plain(message: char) -> bool {
-    let is_taken = matches!(message, ' '..='~' | '\u{a0}'..='\u{d7ff}');
-    is_taken && !matches!(message, '%' | '/' | DIRECTORY_SUFFIX)
+fn is_plain(character: char) -> bool {
+    let is_taken = matches!(character, ' '..='~' | '\u{a0}'..='\u{d7ff}');
+    is_taken && !matches!(character, '%' | '/' | DIRECTORY_SUFFIX)
 }
 
 /// The suffix of directory names. It lets a key and a directory have the same name.

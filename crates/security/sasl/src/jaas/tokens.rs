@@ -61,8 +61,10 @@ impl<'a> Tokenizer<'a> {
             Some('"') => Token::Word(self.read_quoted()?),
             Some(first) if begins_word(first) => {
                 let mut word = String::from(first);
-                while let Some(message) = self.rest.next_if(|message| continues_word(*message)) {
-                    word.push(message);
+                while let Some(character) =
+                    self.rest.next_if(|character| continues_word(*character))
+                {
+                    word.push(character);
                 }
                 Token::Word(word)
             }
@@ -84,11 +86,13 @@ impl<'a> Tokenizer<'a> {
 
     /// Skips whitespace and comments. A single slash also begins a comment.
     fn skip_space(&mut self) -> Result<(), JaasError> {
-        while let Some(message) = self.rest.next_if(|message| *message <= ' ' || *message == '/') {
-            match message {
+        while let Some(character) =
+            self.rest.next_if(|character| *character <= ' ' || *character == '/')
+        {
+            match character {
                 '\n' => self.line += 1,
                 '/' if self.rest.next_if_eq(&'*').is_some() => self.skip_block()?,
-                '/' => while self.rest.next_if(|message| *message != '\n').is_some() {},
+                '/' => while self.rest.next_if(|character| *character != '\n').is_some() {},
                 _ => {}
             }
         }
@@ -98,13 +102,13 @@ impl<'a> Tokenizer<'a> {
     fn skip_block(&mut self) -> Result<(), JaasError> {
         let begun = self.line;
         let mut before = ' ';
-        for message in self.rest.by_ref() {
-            match message {
+        for character in self.rest.by_ref() {
+            match character {
                 '/' if before == '*' => return Ok(()),
                 '\n' => self.line += 1,
                 _ => {}
             }
-            before = message;
+            before = character;
         }
         Err(JaasError { line: begun, wrong: "unterminated comment".to_owned() })
     }
@@ -117,10 +121,10 @@ impl<'a> Tokenizer<'a> {
                 Some('\\') => match self.rest.next() {
                     Some(digit @ '0'..='7') => text.push(self.read_octal_escape(digit)),
                     Some('\n' | '\r') | None => return Err(self.unclosed_error()),
-                    Some(message) => text.push(unescape_char(message)),
+                    Some(character) => text.push(unescape_char(character)),
                 },
                 Some('\n' | '\r') | None => return Err(self.unclosed_error()),
-                Some(message) => text.push(message),
+                Some(character) => text.push(character),
             }
         }
     }
@@ -159,16 +163,16 @@ impl Token {
     }
 }
 
-fn begins_word(message: char) -> bool {
-    message.is_ascii_alphabetic() || "$_*".contains(message) || message >= '\u{a0}'
+fn begins_word(character: char) -> bool {
+    character.is_ascii_alphabetic() || "$_*".contains(character) || character >= '\u{a0}'
 }
 
-fn continues_word(message: char) -> bool {
-    begins_word(message) || message.is_ascii_digit() || ".-".contains(message)
+fn continues_word(character: char) -> bool {
+    begins_word(character) || character.is_ascii_digit() || ".-".contains(character)
 }
 
-fn unescape_char(message: char) -> char {
-    match message {
+fn unescape_char(character: char) -> char {
+    match character {
         'a' => '\u{7}',
         'b' => '\u{8}',
         'f' => '\u{c}',
