@@ -37,8 +37,7 @@ pub fn decode(bytes: &[u8]) -> Result<String, EncodingError> {
     if decoded.is_exact { Ok(decoded.text) } else { Err(EncodingError::InvalidUtf8) }
 }
 
-/// Decodes a file that ZooKeeper reads too, which accepts any bytes. The caller must not use a
-/// value that contains U+FFFD, because it is not what the operator wrote.
+/// Decodes a file that ZooKeeper reads too, which accepts any bytes.
 ///
 /// # Errors
 /// As for [`decode`], but never [`EncodingError::InvalidUtf8`].

@@ -33,6 +33,7 @@ fn files_are_read_as_by_java() {
         ("A { x.Y required user_bob=secret-1.2; };", "A[x.Y{user_bob=secret-1.2}]"),
         ("A { x.Y required \"user_bob@c\"=a; };", "A[x.Y{user_bob@c=a}]"),
         ("// caf\u{fffd}\nA { x.Y required; };", "A[x.Y{}]"),
+        ("A { x.Y required a=\"caf\u{fffd}\"; };", "A[x.Y{a=caf\u{fffd}}]"),
         ("/ c\nA { x.Y required; };", "A[x.Y{}]"),
         ("A { x.Y required a=\"${/}b\"; };", "A[x.Y{a=/b}]"),
         ("A { x.Y required a=\"${nope\"; };", "A[x.Y{a=${nope}]"),
@@ -73,10 +74,6 @@ fn errors_name_the_line_and_no_value() {
         (
             "A { x.Y required a=\"${nope}b\"; };",
             "line 1: ${…} refers to a property that no -D flag sets",
-        ),
-        (
-            "A { x.Y required\na=\"caf\u{fffd}\"; };",
-            "line 2: a name or value is not valid UTF-8: save the file as UTF-8",
         ),
         ("A x.Y required; };", "line 1: { expected, not a word"),
         (

@@ -73,14 +73,6 @@ impl<'a> Tokenizer<'a> {
                 return Err(self.error("this value must be in double quotes".to_owned()));
             }
         };
-        // Java replaces such bytes silently, which makes different passwords equal.
-        if let Token::Word(word) = &self.next
-            && word.contains(char::REPLACEMENT_CHARACTER)
-        {
-            return Err(
-                self.error("a name or value is not valid UTF-8: save the file as UTF-8".to_owned())
-            );
-        }
         Ok(())
     }
 
