@@ -12,9 +12,7 @@ pub enum EncodingError {
     #[error("the file starts as UTF-16 but is not valid UTF-16")]
     InvalidUtf16,
     /// One of the first two characters is U+0000.
-    #[error(
-        "the file starts with a zero byte, as UTF-16 without a byte order mark does: save it as UTF-8"
-    )]
+    #[error("the file has zero bytes, as UTF-16 without a byte order mark does: save it as UTF-8")]
     ZeroByte,
 }
 

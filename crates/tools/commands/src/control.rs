@@ -25,7 +25,7 @@ impl ControlConnection {
             if error.kind() == ErrorKind::PermissionDenied {
                 return anyhow!("{}: {error}: {WRONG_USER}", path.display());
             }
-            let cause = "the server is not running, or is ZooKeeper";
+            let cause = "the server is not running, or is ZooKeeper or a release before 1.2";
             anyhow!("{}: {error}: {cause}; {otherwise}", path.display())
         })?;
         Ok(ControlConnection(BufReader::new(stream)))

@@ -113,7 +113,7 @@ pub fn parse_document(
 
 fn locate_encoding_error(bytes: &[u8], error: text_files::EncodingError) -> SyntaxError {
     let before = bytes.utf8_chunks().next().map_or("", |chunk| chunk.valid());
-    let offset = if before.len() < bytes.len() { before.len() } else { 0 };
+    let offset = if error == text_files::EncodingError::InvalidUtf8 { before.len() } else { 0 };
     LineOffsets::new(before).error(offset, &error.to_string())
 }
 

@@ -110,7 +110,7 @@ pub(crate) fn describe_crl_error(error: &webpki::Error) -> String {
         webpki::Error::UnsupportedCrlVersion => "a CRL of version 1",
         webpki::Error::UnsupportedRevocationReasonsPartitioning => "a CRL for only some reasons",
         webpki::Error::UnsupportedCrlIssuingDistributionPoint => "a partial CRL without a URL",
-        other => return format!("it cannot be read as a revocation list: {other:?}"),
+        other => return format!("it cannot be read as a CRL of version 2: {other:?}"),
     };
     format!("it is {kind}, which is not supported")
 }

@@ -158,7 +158,7 @@ fn displayed_text_omits_secrets() {
         assert!(!shown.contains("hidden"), "{shown}");
         assert!(shown.contains("clientPort=1") && shown.contains("tickTime=2"), "{shown}");
     }
-    assert!(super::without_secrets(&utf_16[2..]).starts_with("the file starts with a zero byte"));
+    assert!(super::without_secrets(&utf_16[2..]).starts_with("the file has zero bytes"));
 }
 
 #[test]
@@ -166,7 +166,7 @@ fn utf_16_without_a_byte_order_mark_is_refused() {
     check(
         b"a\0=\x001\0",
         expect![[r#"
-        zoo.cfg: the file starts with a zero byte, as UTF-16 without a byte order mark does: save it as UTF-8 (allowed: a file that is entirely UTF-8 or UTF-16)
+        zoo.cfg: the file has zero bytes, as UTF-16 without a byte order mark does: save it as UTF-8 (allowed: a file that is entirely UTF-8 or UTF-16)
     "#]],
     );
 }

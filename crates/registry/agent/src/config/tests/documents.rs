@@ -112,7 +112,7 @@ proptest! {
 #[test]
 fn an_encoding_error_names_the_line_of_the_first_bad_byte() {
     let files: [(&[u8], _); 2] =
-        [(b"a = 1\r\n\r\nb = \"caf\xe9\"\n", (3, 9)), (b"a\0\n\0b\0", (1, 1))];
+        [(b"a = 1\r\n\r\nb = \"caf\xe9\"\n", (3, 9)), (b"a\0\n\0\xe9\0", (1, 1))];
     for (file, expected) in files {
         let position = parse_document(file, Format::Hcl).unwrap_err().position;
         assert_eq!((position.line, position.column), expected, "{file:?}");
