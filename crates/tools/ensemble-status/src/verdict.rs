@@ -100,6 +100,7 @@ impl HealthAssessment {
         }
         let elections = state.elections.values().rev().cloned().collect();
         let mut hints = operator_hints(state, &self.roster);
+        hints.extend(releases::upgrade_hint(state));
         hints.extend(self.next_step(state, health));
         Overview { now, health, summary, problems, hints, members, elections }
     }

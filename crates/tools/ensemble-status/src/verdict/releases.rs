@@ -1,24 +1,39 @@
-//! Reads the members' releases, and finds those that are too old for a rolling upgrade. Not every
-//! engine refuses them.
+//! Reads the members' releases, and finds those that are too old for a rolling upgrade. The members
+//! themselves cannot, because 1.1 and 1.2 send the same messages.
 
-use crate::monitor::MonitorState;
+use crate::monitor::{MonitorState, PolledMember};
 use broadcast::UPGRADE_ADVICE;
 
 /// A message for each member before 1.2, if a later release of Quorate runs beside it.
 pub(super) fn skipped_release_messages(state: &MonitorState) -> Vec<String> {
-    let mut messages = Vec::new();
-    let mut has_later_release = false;
-    for member in &state.members {
-        let Some(report) = member.current_report() else { continue };
-        let Some(release) = quorate_release(&report.status.version) else { continue };
-        if ["0.", "1.0.", "1.1."].iter().any(|old| release.starts_with(old)) {
-            let name = member.name();
-            messages.push(format!("Member {name} runs a release before 1.2: {UPGRADE_ADVICE}"));
-        } else {
-            has_later_release = true;
-        }
+    if !has_later_release(state) {
+        return Vec::new();
     }
-    if has_later_release { messages } else { Vec::new() }
+    let old_members = state.members.iter().filter(|member| is_before_1_2(member) == Some(true));
+    old_members
+        .map(|member| {
+            format!("Member {} runs a release before 1.2: {UPGRADE_ADVICE}", member.name())
+        })
+        .collect()
+}
+
+/// The advice for an ensemble that is too old, before its first member is upgraded.
+pub(super) fn upgrade_hint(state: &MonitorState) -> Option<String> {
+    let has_old_member = state.members.iter().any(|member| is_before_1_2(member) == Some(true));
+    if !has_old_member || has_later_release(state) {
+        return None;
+    }
+    Some(format!("The members run a release before 1.2: {UPGRADE_ADVICE}."))
+}
+
+fn has_later_release(state: &MonitorState) -> bool {
+    state.members.iter().any(|member| is_before_1_2(member) == Some(false))
+}
+
+/// `None` if the member has not responded, or is a ZooKeeper server.
+fn is_before_1_2(member: &PolledMember) -> Option<bool> {
+    let release = quorate_release(&member.current_report()?.status.version)?;
+    Some(["0.", "1.0.", "1.1."].iter().any(|old| release.starts_with(old)))
 }
 
 /// The product and its release. Quorate's commit is shown too; ZooKeeper's has 40 digits.

@@ -65,18 +65,21 @@ fn in_sync(state: &MonitorState) -> Vec<Option<bool>> {
 
 #[test]
 fn a_member_before_1_2_beside_a_later_one_is_a_problem() {
-    let problems = |releases: [&str; 3]| {
+    let overview = |releases: [&str; 3]| {
         let members = (1..).zip(["leader", "follower", "follower"]).zip(releases);
         let state = polled(members.map(|((id, role), release)| {
             let version = format!("3.9.5-quorate-{release}");
             Some(MemberStatus { version, ..member(id, role, 3) })
         }));
-        super::overview(&state, 0).problems
+        super::overview(&state, 0)
     };
-    assert!(problems(["1.2.0", "1.3.0", "1.10.0"]).is_empty());
-    assert!(problems(["1.1.0", "1.1.0", "1.1.0"]).is_empty());
+    let has_advice = |hints: &[String]| hints.iter().any(|hint| hint.contains("before 1.2"));
+    let current = overview(["1.2.0", "1.3.0", "1.10.0"]);
+    assert!(current.problems.is_empty() && !has_advice(&current.hints));
+    let not_upgraded = overview(["1.1.0", "1.1.0", "1.1.0"]);
+    assert!(not_upgraded.problems.is_empty() && has_advice(&not_upgraded.hints));
     for old in ["0.1.0", "1.0.0", "1.1.0-1bce80c0"] {
-        let [problem] = &problems(["1.3.0", old, "1.3.0"])[..] else { panic!("{old}") };
+        let [problem] = &overview(["1.3.0", old, "1.3.0"]).problems[..] else { panic!("{old}") };
         assert!(problem.starts_with("Member 2 runs a release before 1.2"), "{problem}");
     }
 }
