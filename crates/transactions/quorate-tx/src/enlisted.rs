@@ -11,6 +11,7 @@ use crate::{
 };
 use std::fmt;
 use std::ops::{Deref, DerefMut};
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -69,7 +70,8 @@ pub struct Enlisted<C: OwnConnection + 'static> {
     statements: BranchStatements,
     /// Whether the program has the connection, and so may end the branch's transaction.
     is_working: bool,
-    lasting_writes: SharedLastingWrites,
+    /// A panic cannot leave this half changed, because every update is one assignment.
+    lasting_writes: AssertUnwindSafe<SharedLastingWrites>,
 }
 
 mod sealed {
@@ -126,7 +128,7 @@ impl<C: OwnConnection> Enlisted<C> {
             is_prepared,
             statements,
             is_working: false,
-            lasting_writes,
+            lasting_writes: AssertUnwindSafe(lasting_writes),
         };
         enlisted.run(&begin).await?;
         enlisted.is_working = true;
@@ -206,7 +208,7 @@ impl<C: OwnConnection> Drop for Enlisted<C> {
         let Some(mut connection) = self.connection.take() else { return };
         let (statements, is_working) = (self.statements.clone(), self.is_working);
         // The lock makes the end of the transaction wait for this rollback, so take it at once.
-        let shared = Arc::clone(&self.lasting_writes);
+        let shared = Arc::clone(&self.lasting_writes.0);
         let locked = Arc::clone(&shared).try_lock_owned();
         let (database, branch) = (self.database.clone(), self.branch.clone());
         drop(DetachOnDropFuture::new(async move {
