@@ -15,7 +15,7 @@ use crate::registration::{
     validate_meta,
 };
 use crate::rejection::HttpRejection;
-use registry::model::{Check, Node, RecordKey, RecordValue, ServiceInstance};
+use registry::model::{Check, Node, RecordKey, RecordValue, ServiceInstance, truncate_output};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 
@@ -139,7 +139,7 @@ fn parse_external_check(
         service: Some(service).filter(|service| !service.is_empty()),
         status: check_definition::parse_status(&fields.take_string("Status")?)?,
         notes: fields.take_string("Notes")?,
-        output: fields.take_string("Output")?,
+        output: truncate_output(&fields.take_string("Output")?).to_owned(),
         kind: fields.take_string("Type")?,
         since_ms: u64::try_from(api.wall.0).unwrap_or(0),
         interval_ms: 0,

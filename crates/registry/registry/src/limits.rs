@@ -3,6 +3,7 @@
 //! An agent rejects registrations that exceed a limit, with an error that names the limit. A
 //! runaway provider therefore cannot harm other agents.
 
+use crate::message;
 use crate::model::{Check, Node, OUTPUT_MAX, RecordKey, RecordValue, ServiceInstance};
 use crate::notes::ReplicaBehindError;
 use std::collections::BTreeMap;
@@ -60,11 +61,17 @@ pub enum RegistrationError {
     Unknown(String),
 }
 
-/// Checks a record against the limits for its kind.
+/// Checks a record against the limits for its kind, and against [`RECORD_MAX`].
 pub(crate) fn validate_record(
     key: &RecordKey,
     value: &RecordValue,
 ) -> Result<(), RegistrationError> {
+    validate_fields(key, value)?;
+    let bytes = message::encode(value).len();
+    if bytes > RECORD_MAX { Err(RegistrationError::Large { bytes }) } else { Ok(()) }
+}
+
+fn validate_fields(key: &RecordKey, value: &RecordValue) -> Result<(), RegistrationError> {
     validate_name("the name of a node", key.node())?;
     match (key, value) {
         (RecordKey::Node(_), RecordValue::Node(node)) => validate_node(node),
@@ -95,12 +102,9 @@ fn validate_service(service: &ServiceInstance) -> Result<(), RegistrationError> 
         validate_length("an address", address, NAME_MAX)?;
     }
     validate_count("tags", service.tags.len(), TAGS_MAX)?;
-    for tag in &service.tags {
-        validate_length("a tag", tag, NAME_MAX)?;
-    }
     validate_count("tagged addresses", service.tagged_addresses.len(), PAIRS_MAX)?;
     for (tag, endpoint) in &service.tagged_addresses {
-        validate_length("a tag", tag, NAME_MAX)?;
+        validate_length("the tag of an address", tag, NAME_MAX)?;
         validate_length("an address", &endpoint.address, NAME_MAX)?;
     }
     validate_string_map("metadata entries", &service.meta)
@@ -109,7 +113,7 @@ fn validate_service(service: &ServiceInstance) -> Result<(), RegistrationError> 
 fn validate_health_check(check: &Check) -> Result<(), RegistrationError> {
     validate_length("the name of a check", &check.name, NAME_MAX)?;
     validate_length("the kind of a check", &check.kind, NAME_MAX)?;
-    validate_length("the notes of a check", &check.notes, VALUE_MAX)?;
+    validate_length("the notes of a check", &check.notes, CHECK_NOTES_MAX)?;
     validate_length("the output of a check", &check.output, OUTPUT_MAX)?;
     match &check.service {
         Some(service) => validate_name("the id of an instance", service),
@@ -153,18 +157,22 @@ pub(crate) fn validate_count(
     if count > max { Err(RegistrationError::Many { what, count, max }) } else { Ok(()) }
 }
 
-/// Maximum length of a name, a tag or an address, in bytes. Host names have at most 253 bytes, and
+/// Maximum length of a name, an ID or an address, in bytes. Host names have at most 253 bytes, and
 /// Unix socket paths at most 108.
 pub const NAME_MAX: usize = 512;
 /// Maximum length of a metadata value, in bytes, as in Consul.
 pub const VALUE_MAX: usize = 512;
 /// Maximum number of metadata entries per record, as in Consul.
 pub const PAIRS_MAX: usize = 64;
-/// Maximum number of tags per instance.
-pub const TAGS_MAX: usize = 128;
-/// Maximum size of an encoded record, in bytes. 200,000 instances of this size would exhaust any
-/// agent's memory.
-pub const RECORD_MAX: usize = 16 << 10;
+/// Maximum number of tags per instance. Traefik reads a tag for each of its settings, and go-micro
+/// writes one with the schema of each endpoint. Only [`RECORD_MAX`] limits their length.
+pub const TAGS_MAX: usize = 4096;
+/// Maximum length of a check's notes, in bytes. It leaves room in the record for any output, so
+/// that no result of a registered check is rejected.
+const CHECK_NOTES_MAX: usize = 64 << 10;
+/// Maximum size of an encoded record, in bytes. With its key and a timestamp, a record must not
+/// exceed what agents of earlier releases accept from a peer, which is 128 KiB.
+pub const RECORD_MAX: usize = 120 << 10;
 /// Maximum number of instances of one service that one agent may own. An ordinary host has a few,
 /// but an agent that imports instances from another system may have thousands.
 pub const INSTANCES_MAX: usize = 20_000;
@@ -186,7 +194,7 @@ mod tests {
     fn names_and_tags_are_any_text_within_limits() {
         assert_eq!(service("Gemüse/obst .?*", TAGS_MAX), Ok(()));
         let error = service("a", TAGS_MAX + 1).unwrap_err();
-        assert_eq!(error.to_string(), "129 tags; at most 128 are allowed");
+        assert_eq!(error.to_string(), "4097 tags; at most 4096 are allowed");
         let error = service(&"a".repeat(NAME_MAX + 1), 0).unwrap_err();
         let text = "the name of a service has 513 bytes; at most 512 are allowed";
         assert_eq!(error.to_string(), text);

@@ -4,7 +4,7 @@
 //! has changed. If a check's output changes but its status does not, the update is delayed and
 //! gossiped only occasionally.
 
-use crate::limits::{self, INSTANCES_MAX, RECORD_MAX, RECORDS_MAX, RegistrationError};
+use crate::limits::{self, INSTANCES_MAX, RECORDS_MAX, RegistrationError};
 use crate::message;
 use crate::model::{Check, RecordKey, RecordValue};
 use crate::owner::{EncodedKeyOrValue, OwnerRecords};
@@ -59,7 +59,7 @@ impl LocalRegistrations {
                 self.update_counts(old.as_ref(), Some(value));
                 counted.push((old, value));
                 writes.push((packed, Some(bytes), above(key)));
-                self.check_limits(value, writes.last().and_then(|(_, bytes, _)| bytes.as_ref()))
+                self.check_counts(value)
             });
             if let Err(error) = result {
                 counted
@@ -135,16 +135,8 @@ impl LocalRegistrations {
         }
     }
 
-    /// Checks the limits. The new record must already be included in the counts.
-    fn check_limits(
-        &self,
-        value: &RecordValue,
-        bytes: Option<&EncodedKeyOrValue>,
-    ) -> Result<(), RegistrationError> {
-        let bytes = bytes.map_or(0, |bytes| bytes.len());
-        if bytes > RECORD_MAX {
-            return Err(RegistrationError::Large { bytes });
-        }
+    /// Checks the limits on the counts, which must already include the new record.
+    fn check_counts(&self, value: &RecordValue) -> Result<(), RegistrationError> {
         if let RecordValue::Service(service) = value
             && self.instances.get(&service.name).is_some_and(|count| *count > INSTANCES_MAX)
         {

@@ -270,8 +270,10 @@ pub(crate) const VERSION_MAX: u64 = 1 << 60;
 /// How many of its newest versions an owner lists in a rumour. If this many consecutive rumours are
 /// lost, anti-entropy fetches their records.
 const STATED_MAX: usize = 16;
-/// Maximum size of a record received from another agent, in bytes. That agent's limits may be
-/// higher than ours.
-const RECEIVED_MAX: usize = 8 * RECORD_MAX;
+/// Maximum size of a record with its key, in a message or in a saved state, in bytes. Agents of all
+/// releases reject the whole message or file if one record is larger.
+const RECEIVED_MAX: usize = 128 << 10;
+// A key has two names. The third stands for their encoding, and for a timestamp.
+const _: () = assert!(RECORD_MAX + 3 * NAME_MAX <= RECEIVED_MAX);
 /// Encoding overhead of an item in addition to its key and value, in bytes.
 const ITEM_BYTES: usize = 16;

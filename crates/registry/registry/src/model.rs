@@ -206,6 +206,12 @@ pub struct Check {
 /// Maximum stored length of a check's output, in bytes.
 pub const OUTPUT_MAX: usize = 4096;
 
+/// Truncates a check's output to [`OUTPUT_MAX`], at a character boundary.
+#[must_use]
+pub fn truncate_output(output: &str) -> &str {
+    &output[..output.floor_char_boundary(OUTPUT_MAX)]
+}
+
 /// A health status. An instance has the worst status of its checks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 #[cbor(index_only)]

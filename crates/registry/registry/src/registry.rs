@@ -13,7 +13,7 @@ use crate::directory::{AvailabilityCause, NodeViews, ServiceDirectory, TagsBySer
 use crate::limits::RegistrationError;
 use crate::local_registrations::{LocalRegistrations, RecordWrite, unshared_value};
 use crate::message;
-use crate::model::{Check, OUTPUT_MAX, RecordKey, RecordValue, Status};
+use crate::model::{Check, RecordKey, RecordValue, Status, truncate_output};
 use crate::notes::{NoteStore, NoteSubject};
 use crate::owner::ValueChange;
 use crate::replica::Replica;
@@ -452,7 +452,7 @@ pub struct CheckReport<'a> {
     pub check: &'a str,
     /// The resulting status.
     pub status: Status,
-    /// The check's output, which is truncated to [`OUTPUT_MAX`].
+    /// The check's output, which is truncated to [`OUTPUT_MAX`](crate::model::OUTPUT_MAX).
     pub output: &'a str,
     /// When the check ran. For display only.
     pub at: WallTime,
@@ -461,11 +461,6 @@ pub struct CheckReport<'a> {
 /// How often an agent looks for orphaned notes. This is not urgent, because a failed owner's
 /// records are purged only after days.
 const NOTE_ADOPTION_INTERVAL: Duration = Duration::from_secs(60);
-
-/// Truncates a check's output to the limit, at a character boundary.
-fn truncate_output(output: &str) -> &str {
-    &output[..output.floor_char_boundary(OUTPUT_MAX)]
-}
 
 fn emit_changed(topics: Vec<WatchTopic>, out: &mut Vec<Output>) {
     if !topics.is_empty() {

@@ -3,6 +3,8 @@
 use super::{Agent, text};
 use crate::SideEffect;
 use expect_test::expect;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
 #[test]
 fn checks_are_started_and_stopped() {
@@ -454,4 +456,27 @@ fn an_external_check_keeps_its_definition() {
     agent.put("/v1/catalog/register", &format!(r#"{{"Node":"db","Address":"h","Check":{check}}}"#));
     let checks = super::text(&agent.get("/v1/health/node/db"));
     assert!(checks.contains(&format!(r#""Definition":{definition}"#)), "{checks}");
+}
+
+#[test]
+fn a_service_may_be_as_large_as_its_clients_make_it() {
+    let mut agent = Agent::new();
+    let settings = (0..500).map(|n| format!("traefik.http.routers.r{n}.rule=Host(`{n}.test`)"));
+    let tags: Vec<String> = settings.chain(vec!["e".repeat(3000); 20]).collect();
+    let meta: BTreeMap<String, String> =
+        (0..64).map(|n| (n.to_string(), "v".repeat(512))).collect();
+    let check = json!({ "TTL": "1h", "Notes": "n".repeat(10_000) });
+    let service = json!({ "Name": "big", "Tags": tags, "Meta": meta, "Check": check });
+    agent.put("/v1/agent/service/register", &service.to_string());
+    let found: Value = serde_json::from_slice(&agent.get("/v1/agent/service/big").body).unwrap();
+    assert_eq!((&found["Tags"], &found["Meta"]), (&service["Tags"], &service["Meta"]));
+}
+
+#[test]
+fn the_long_output_of_an_external_check_is_truncated() {
+    let mut agent = Agent::new();
+    let check = json!({ "Name": "c", "Status": "critical", "Output": "€".repeat(2000) });
+    let node = json!({ "Node": "db", "Address": "h", "Check": check });
+    agent.put("/v1/catalog/register", &node.to_string());
+    assert_eq!(text(&agent.get("/v1/health/node/db")).matches('€').count(), 4096 / 3);
 }

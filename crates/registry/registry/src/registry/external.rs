@@ -3,7 +3,7 @@
 
 use super::{Registry, emit_changed};
 use crate::contract::{Output, WatchTopic};
-use crate::limits::{self, RECORD_MAX, RECORDS_MAX, RegistrationError};
+use crate::limits::{self, RECORDS_MAX, RegistrationError};
 use crate::local_registrations::{RecordWrite, encode_bytes, unshared_value};
 use crate::model::{RecordKey, RecordValue};
 use crate::shared_records::PruneDecision;
@@ -48,11 +48,7 @@ impl Registry {
         let mut writes = Vec::new();
         for (key, value) in records {
             limits::validate_record(key, value)?;
-            let value = encode_bytes(value);
-            if value.len() > RECORD_MAX {
-                return Err(RegistrationError::Large { bytes: value.len() });
-            }
-            writes.push(self.shared.prepare_set(key, &value, clock));
+            writes.push(self.shared.prepare_set(key, &encode_bytes(value), clock));
         }
         let new = records.iter().filter(|(key, _)| !self.shared.has(key)).count();
         if new > 0 && self.shared.len() + new > RECORDS_MAX {

@@ -2,7 +2,8 @@
 
 use super::network::{MINUTE, Network, check, host, instance, name};
 use crate::model::{RecordKey, RecordValue, ServiceInstance, Status};
-use crate::{Config, INSTANCES_MAX, RECORD_MAX, RegistrationError};
+use crate::{Config, INSTANCES_MAX, NAME_MAX, RECORD_MAX, RegistrationError, RegistrySnapshot};
+use base::WallTime;
 use std::time::Duration;
 
 fn register(
@@ -45,13 +46,46 @@ fn registration_is_all_or_nothing() {
     assert!(network.agent(0).service("web").instances.is_empty());
     let large = ServiceInstance {
         name: "web".into(),
-        meta: (0..60).map(|key| (key.to_string(), "x".repeat(500))).collect(),
+        tags: vec!["x".repeat(RECORD_MAX)],
         ..ServiceInstance::default()
     };
     let record =
         (RecordKey::Service("agent-0".into(), "large".into()), RecordValue::Service(large));
     let error = register(&mut network, &[record]).unwrap_err();
     assert!(matches!(error, RegistrationError::Large { bytes } if bytes > RECORD_MAX));
+}
+
+/// An instance of `web` with this ID, and one tag of this length.
+fn with_long_tag(node: &str, id: &str, bytes: usize) -> (RecordKey, RecordValue) {
+    let tags = vec!["x".repeat(bytes)];
+    let service = ServiceInstance { name: "web".into(), tags, ..ServiceInstance::default() };
+    (RecordKey::Service(node.into(), id.into()), RecordValue::Service(service))
+}
+
+#[test]
+fn the_largest_records_reach_other_agents_and_can_be_saved() {
+    let mut network = Network::new(2, 2);
+    let (long_name, bytes) = ("n".repeat(NAME_MAX), RECORD_MAX - 32);
+    network.register(0, &[with_long_tag("agent-0", &long_name, bytes)]);
+    let external = [with_long_tag(&long_name, &long_name, bytes)];
+    network.with(0, |it, now, out| it.register_external(now, &external, out)).unwrap();
+    network.converge(MINUTE);
+    let view = network.agent(1).service("web");
+    let lengths: Vec<usize> = view.offered_instances().map(|it| it.service.tags[0].len()).collect();
+    assert_eq!(lengths, [bytes; 2]);
+    RegistrySnapshot::decode(&network.agent(1).snapshot(WallTime(0)).encode()).unwrap();
+}
+
+#[test]
+fn a_write_to_another_node_has_the_same_size_limit() {
+    let mut network = Network::new(2, 2);
+    network.register(1, &[instance("agent-1", "web", "web")]);
+    network.converge(MINUTE);
+    for node in ["agent-1", "printer"] {
+        let records = vec![with_long_tag(node, "web", RECORD_MAX)];
+        let written = network.with(0, |it, now, out| it.register_on_other_node(now, records, out));
+        assert!(matches!(written, Err(RegistrationError::Large { .. })), "{node}");
+    }
 }
 
 #[test]
