@@ -61,18 +61,22 @@ pub(crate) fn list_services(
     Ok(ResponseOrWait::Now(response))
 }
 
-/// Lists the services of the selected instances, with those instances' tags. Adding, removing or
-/// changing any instance can affect the result, so the query reads and watches all services.
+/// Lists the services of the selected instances, with those instances' tags. The selection can also
+/// depend on their hosts.
 fn selected_services(
     api: &mut ApiContext<'_>,
     request: &RoutedRequest<'_>,
     filter: Option<&Filter>,
 ) -> ResponseOrWait {
-    let (mut index, names) = api.registry.services();
+    let (index, names) = api.registry.services();
+    let index = index.max(api.registry.nodes_index());
+    let topics = || vec![WatchTopic::Services, WatchTopic::Nodes];
+    if let Some(wait) = api.block_if_unchanged(request, index, topics) {
+        return wait;
+    }
     let mut selected = TagsByService::new();
     for name in names.keys().filter(|name| request.can_read(ResourceKind::Service, name)) {
         let view = api.registry.service(name);
-        index = index.max(view.index);
         let instances = view.instances.iter().map(|listed| &*listed.instance);
         let instances = instances.filter(|instance| {
             instance.service.name == *name
@@ -86,14 +90,7 @@ fn selected_services(
             tags.extend(shape.service_tags.iter().cloned());
         }
     }
-    let topics = || {
-        let services = names.keys().cloned().map(WatchTopic::Service);
-        services.chain([WatchTopic::Services]).collect()
-    };
-    let wait = api.block_if_unchanged(request, index, topics);
-    wait.unwrap_or_else(|| {
-        ResponseOrWait::Now(api.indexed_reply(request, index, request.render_json(&selected)))
-    })
+    ResponseOrWait::Now(api.indexed_reply(request, index, request.render_json(&selected)))
 }
 
 /// All hosts.

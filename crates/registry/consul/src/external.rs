@@ -85,8 +85,14 @@ pub(crate) fn register(
         instance = Some(id);
     }
     for check in checks {
-        let (id, check) = parse_external_check(api, check, &name)?;
+        let (id, mut check) = parse_external_check(api, check, &name)?;
         let key = RecordKey::Check(name.clone(), id);
+        // Otherwise every repeated registration would be a change, and wake blocking queries.
+        if let Some(RecordValue::Check(old)) = api.registry.winning_record(&key)
+            && old.status == check.status
+        {
+            check.since_ms = old.since_ms;
+        }
         if check.service.is_none() || check.service != instance {
             require_service_write(api, request, &name, check.service.as_deref())?;
         }

@@ -94,7 +94,7 @@ impl Agent {
 
     fn reply(&mut self, request: &ApiRequest<'_>) -> ResponseOrWait {
         let Agent { registry, cache, site: agent_info, now, out, acts: effects } = self;
-        let wall = WallTime(1_800_000_000_000);
+        let wall = WallTime(1_800_000_000_000 + now.as_millis().cast_signed());
         ApiContext { registry, cache, agent_info, now: *now, wall, out, side_effects: effects }
             .handle_request(request)
     }

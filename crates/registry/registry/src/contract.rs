@@ -86,7 +86,7 @@ pub enum WatchTopic {
     Service(String),
     /// A host, and everything registered on it.
     Node(String),
-    /// The list of services, and their tags.
+    /// The list of services, and the registration of any instance.
     Services,
     /// The list of hosts.
     Nodes,

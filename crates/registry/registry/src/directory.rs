@@ -58,8 +58,10 @@ pub(crate) struct ServiceDirectory {
     /// When each service must be re-evaluated.
     due: BTreeSet<(Time, Arc<str>)>,
     next_sweep: Time,
-    /// Indexes of the last change to the list of services, the hosts, and the checks.
+    /// Indexes of the last change to the list of services, to any instance's registration, to the
+    /// hosts, and to the checks.
     names_index: u64,
+    registrations_index: u64,
     nodes_index: u64,
     checks_index: u64,
     /// The index at which a host was last dropped.
@@ -92,6 +94,8 @@ struct DirtySet {
     services: BTreeSet<Arc<str>>,
     /// Whether the set of services or of tags changed.
     names: bool,
+    /// Whether an instance was added, changed or removed. A change of its health does not count.
+    registrations: bool,
     /// Whether a check changed, or an instance was removed.
     checks: bool,
 }
@@ -116,6 +120,7 @@ impl ServiceDirectory {
             due: BTreeSet::new(),
             next_sweep,
             names_index: index,
+            registrations_index: index,
             nodes_index: index,
             checks_index: index,
             dropped_host_index: index,
@@ -253,8 +258,15 @@ impl ServiceDirectory {
     /// Re-evaluates everything that was touched, and returns the topics whose results changed.
     fn reevaluate_dirty(&mut self, now: Time) -> Vec<WatchTopic> {
         self.update_api_service(now);
-        let DirtySet { instances, hosts, mut affected_hosts, mut services, mut names, checks } =
-            std::mem::take(&mut self.dirty);
+        let DirtySet {
+            instances,
+            hosts,
+            mut affected_hosts,
+            mut services,
+            mut names,
+            registrations,
+            checks,
+        } = std::mem::take(&mut self.dirty);
         let index = self.index;
         // A check is listed with the name and tags of its instance. Fabio also relies on this list
         // to learn of an instance's new address or port, which the list does not contain.
@@ -302,6 +314,11 @@ impl ServiceDirectory {
         let mut topics: Vec<WatchTopic> = Vec::new();
         if names {
             (self.names_index, self.names) = (index, None);
+        }
+        // Clients of Consul watch the list of services to learn of any instance, although the list
+        // has only names and tags.
+        if names || registrations {
+            self.registrations_index = index;
             topics.push(WatchTopic::Services);
         }
         if !hosts.is_empty() {

@@ -339,7 +339,8 @@ impl Registry {
         self.directory.service(name)
     }
 
-    /// All services with the tags of their instances.
+    /// All services with the tags of their instances. The index also rises if an instance is added,
+    /// changed or removed without an effect on this list.
     pub fn services(&mut self) -> (u64, Arc<TagsByService>) {
         self.directory.service_names()
     }
@@ -347,6 +348,12 @@ impl Registry {
     /// All hosts.
     pub fn nodes(&mut self) -> (u64, Arc<NodeViews>) {
         self.directory.nodes()
+    }
+
+    /// The index of [`Registry::nodes`].
+    #[must_use]
+    pub fn nodes_index(&self) -> u64 {
+        self.directory.nodes_index()
     }
 
     /// A host with its instances. If no host has exactly this name, case is ignored.

@@ -99,6 +99,56 @@ fn any_change_of_an_instance_raises_the_index_of_the_checks() {
     }
 }
 
+/// Whether a write ends a blocking query: it reports one of the query's topics, and raises its index.
+fn wakes(agent: &mut Agent, target: &str, (path, body): (&str, &str)) -> bool {
+    let blocking = format!("{target}&index={}", index(agent, target));
+    let request = ApiRequest::new("GET", &blocking, b"").unwrap();
+    let ResponseOrWait::Wait { topics, .. } = agent.reply(&request) else { panic!("{target}") };
+    agent.out.clear();
+    agent.now += Duration::from_secs(1);
+    agent.put(path, body);
+    let is_named = |out: &Output| matches!(out, Output::Changed(all) if all.iter().any(|it| topics.contains(it)));
+    agent.out.iter().any(is_named) && matches!(agent.reply(&request), ResponseOrWait::Now(_))
+}
+
+#[test]
+fn the_list_of_services_wakes_for_every_registration_but_not_for_health() {
+    let register = "/v1/agent/service/register";
+    for query in ["", "node-meta=rack:r7", "filter=ServicePort==2"] {
+        let (mut agent, target) = (Agent::with_services(), format!("/v1/catalog/services?{query}"));
+        for (write, expected) in [
+            ((register, r#"{"ID":"web-3","Name":"web"}"#), true),
+            ((register, r#"{"ID":"web-3","Name":"web"}"#), false),
+            ((register, r#"{"ID":"web-3","Name":"web","Port":2}"#), true),
+            ((register, r#"{"ID":"web-3","Name":"web","Port":2,"Meta":{"a":"b"}}"#), true),
+            (("/v1/agent/service/maintenance/web-3?enable=true", ""), false),
+            (("/v1/agent/service/deregister/web-3", ""), true),
+        ] {
+            assert_eq!(wakes(&mut agent, &target, write), expected, "{target} {write:?}");
+        }
+    }
+}
+
+#[test]
+fn a_selection_of_services_wakes_for_a_change_of_a_node() {
+    let mut agent = Agent::new();
+    let register = "/v1/catalog/register";
+    agent.put(register, r#"{"Node":"db","Address":"h","Service":{"Service":"db"}}"#);
+    let moved = r#"{"Node":"db","Address":"h","NodeMeta":{"rack":"r1"}}"#;
+    assert!(wakes(&mut agent, "/v1/catalog/services?node-meta=rack:r1", (register, moved)));
+}
+
+#[test]
+fn a_repeated_external_check_wakes_no_query() {
+    let mut agent = Agent::new();
+    for (status, expected) in [("passing", true), ("passing", false), ("critical", true)] {
+        let check = format!(r#"{{"Name":"c","Status":"{status}"}}"#);
+        let body = format!(r#"{{"Node":"db","Address":"h","Check":{check}}}"#);
+        let write = ("/v1/catalog/register", &*body);
+        assert_eq!(wakes(&mut agent, "/v1/health/node/db?", write), expected, "{status}");
+    }
+}
+
 #[test]
 fn a_disabling_note_shows_as_maintenance_in_every_health_endpoint() {
     let mut agent = Agent::with_services();

@@ -42,7 +42,7 @@ impl ServiceDirectory {
         let names = self.names.get_or_insert_with(|| {
             Arc::new(services.values().flat_map(|group| group.spellings.all()).collect())
         });
-        (self.names_index, Arc::clone(names))
+        (self.registrations_index, Arc::clone(names))
     }
 
     pub(crate) fn nodes(&mut self) -> (u64, Arc<NodeViews>) {
@@ -52,6 +52,10 @@ impl ServiceDirectory {
             Arc::new(listed.map(|(name, host)| host.view(name)).collect())
         });
         (self.nodes_index, Arc::clone(nodes))
+    }
+
+    pub(crate) fn nodes_index(&self) -> u64 {
+        self.nodes_index
     }
 
     pub(crate) fn node_name(&self, name: &str) -> Option<&Arc<str>> {

@@ -133,6 +133,7 @@ impl ServiceDirectory {
         };
         let host = self.hosts.get_mut(&place.node).expect("it has not been removed");
         host.instances.insert(id, instance);
+        self.dirty.registrations = true;
         self.dirty.instances.insert(place);
     }
 
@@ -172,6 +173,7 @@ impl ServiceDirectory {
             let effect = self.note_effect_of(&place, &instance.service);
             let host = self.hosts.get_mut(&place.node);
             if let Some(instance) = host.and_then(|host| host.instances.get_mut(&place.id)) {
+                self.dirty.registrations |= instance.note_effect.weights != effect.weights;
                 instance.note_effect = effect;
                 self.dirty.instances.insert(place);
             }
@@ -273,6 +275,7 @@ impl ServiceDirectory {
                     self.remove_from_service(now, &instance.service, &place);
                 }
                 self.dirty.affected_hosts.insert(place.node);
+                self.dirty.registrations = true;
                 self.dirty.checks = true;
             }
             RecordKey::Check(_, id) => {
