@@ -2,14 +2,15 @@
 //!
 //! Repeating a registration costs nothing: a record gets a new version and is gossiped only if it
 //! has changed. If a check's output changes but its status does not, the update is delayed and
-//! gossiped only occasionally.
+//! gossiped only occasionally. The first output after a registration is not delayed, because it says
+//! why a new check fails.
 
 use crate::limits::{self, INSTANCES_MAX, RECORDS_MAX, RegistrationError};
 use crate::message;
 use crate::model::{Check, RecordKey, RecordValue};
 use crate::owner::{EncodedKeyOrValue, OwnerRecords};
 use base::Time;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Bookkeeping for this agent's own records. The records themselves are stored in the catalogue.
 #[derive(Clone, Debug, Default)]
@@ -17,6 +18,8 @@ pub(crate) struct LocalRegistrations {
     /// Number of instances of each service.
     instances: BTreeMap<String, usize>,
     records: usize,
+    /// The checks whose record has an output that was reported since their registration.
+    checks_with_output: BTreeSet<RecordKey>,
     /// Delayed check outputs, with the time each is due.
     outputs: BTreeMap<RecordKey, (Time, Check)>,
     /// No output is due before this.
@@ -69,7 +72,7 @@ impl LocalRegistrations {
                 return Err(error);
             }
         }
-        records.iter().for_each(|(key, _)| drop(self.outputs.remove(key)));
+        records.iter().for_each(|(key, _)| self.forget_outputs(key));
         Ok(writes)
     }
 
@@ -86,10 +89,25 @@ impl LocalRegistrations {
                 continue;
             };
             self.update_counts(minicbor::decode(value).ok().as_ref(), None);
-            self.outputs.remove(key);
+            self.forget_outputs(key);
             writes.push((packed, None, 0));
         }
         writes
+    }
+
+    /// Records that a check's record has a reported output, so that later ones can be delayed.
+    pub(crate) fn mark_output_written(&mut self, key: RecordKey) {
+        self.checks_with_output.insert(key);
+    }
+
+    /// Whether a check's record has an output that was reported since its registration.
+    pub(crate) fn has_written_output(&self, key: &RecordKey) -> bool {
+        self.checks_with_output.contains(key)
+    }
+
+    fn forget_outputs(&mut self, key: &RecordKey) {
+        self.checks_with_output.remove(key);
+        self.outputs.remove(key);
     }
 
     /// Delays gossiping a check's new output. It is used when the check's status is unchanged.

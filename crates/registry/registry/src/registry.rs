@@ -1,9 +1,12 @@
 //! One agent's registry: accepts registrations, replicates them, and answers queries.
 
+mod check_results;
 mod external;
 mod failures;
 mod notes;
 mod overrides;
+
+pub use check_results::CheckReport;
 
 use crate::catalogue::{OwnerTable, RecordChange};
 use crate::causality::WriterId;
@@ -13,7 +16,7 @@ use crate::directory::{AvailabilityCause, NodeViews, ServiceDirectory, TagsBySer
 use crate::limits::RegistrationError;
 use crate::local_registrations::{LocalRegistrations, RecordWrite, unshared_value};
 use crate::message;
-use crate::model::{Check, RecordKey, RecordValue, Status, truncate_output};
+use crate::model::{RecordKey, RecordValue, Status};
 use crate::notes::{NoteStore, NoteSubject};
 use crate::owner::ValueChange;
 use crate::replica::Replica;
@@ -83,7 +86,7 @@ impl Machine for Registry {
                 if !due.is_empty() {
                     // Ignore the result: the records were checked against the limits when they were
                     // reported.
-                    drop(self.register(now, &due, out));
+                    drop(self.write_check_results(now, due, out));
                 }
             }
             Input::PeerHash { hash, .. } if *hash == self.hash() => self.unreplicated = None,
@@ -240,34 +243,6 @@ impl Registry {
         let writes = self.provider.deregister(self.replica.own_records(), &keys);
         self.write_own_records(now, writes, out);
         Ok(())
-    }
-
-    /// Records a check result. A status change is gossiped immediately. If only the output has
-    /// changed, it is gossiped after [`Config::output_delay_max`].
-    ///
-    /// # Errors
-    /// If this agent has no such check.
-    pub fn report_check(
-        &mut self,
-        now: Time,
-        check_report: CheckReport<'_>,
-        out: &mut Vec<Output>,
-    ) -> Result<(), RegistrationError> {
-        let key = RecordKey::Check(check_report.node.to_owned(), check_report.check.to_owned());
-        let Some(RecordValue::Check(old)) = self.own_record(&key) else {
-            return Err(RegistrationError::Unknown(key.to_string()));
-        };
-        let output = truncate_output(check_report.output).to_owned();
-        if old.status == check_report.status {
-            if old.output != output {
-                let until = now + self.replica.config().output_delay_max;
-                self.provider.delay_output(key, Check { output, ..old }, until);
-            }
-            return Ok(());
-        }
-        let since_ms = u64::try_from(check_report.at.0).unwrap_or(0);
-        let check = Check { status: check_report.status, output, since_ms, ..old };
-        self.register(now, &[(key, RecordValue::Check(check))], out)
     }
 
     /// This agent's own record for a key. For a check it includes the latest output.
@@ -448,21 +423,6 @@ impl Registry {
     pub fn hash(&self) -> u64 {
         self.replica.hash()
     }
-}
-
-/// A check result.
-#[derive(Clone, Copy, Debug)]
-pub struct CheckReport<'a> {
-    /// The host that the check is registered on.
-    pub node: &'a str,
-    /// The check's ID.
-    pub check: &'a str,
-    /// The resulting status.
-    pub status: Status,
-    /// The check's output, which is truncated to [`OUTPUT_MAX`](crate::model::OUTPUT_MAX).
-    pub output: &'a str,
-    /// When the check ran. For display only.
-    pub at: WallTime,
 }
 
 /// How often an agent looks for orphaned notes. This is not urgent, because a failed owner's

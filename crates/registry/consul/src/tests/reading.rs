@@ -651,7 +651,7 @@ fn a_header_reports_the_health_of_an_instance() {
     }
 }
 
-/// If only the output of a check changes, the check's own agent shows it immediately, but other
+/// If only the output of a check changes again, the check's own agent shows it immediately, but other
 /// agents receive it a few minutes later.
 #[test]
 fn an_agent_shows_the_last_output_of_its_own_checks() {
@@ -659,14 +659,15 @@ fn an_agent_shows_the_last_output_of_its_own_checks() {
     let Agent { registry, now, out, .. } = &mut agent;
     let (node, check, at) = ("a1", "service:web-1", base::WallTime(0));
     let status = registry::model::Status::Passing;
-    registry
-        .report_check(*now, registry::CheckReport { node, check, status, output: "42 %", at }, out)
-        .unwrap();
+    for output in ["41 %", "42 %"] {
+        let report = registry::CheckReport { node, check, status, output, at };
+        registry.report_check(*now, report, out).unwrap();
+    }
     for target in ["checks", "health/service/id/web-1", "health/service/name/web"] {
         let answer = text(&agent.get(&format!("/v1/agent/{target}")));
         assert!(answer.contains(r#""Output":"42 %""#), "{target}: {answer}");
     }
-    assert!(!text(&agent.get("/v1/health/checks/web")).contains("42 %"));
+    assert!(text(&agent.get("/v1/health/checks/web")).contains("41 %"));
 }
 
 #[test]

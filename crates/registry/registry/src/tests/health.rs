@@ -340,12 +340,32 @@ fn output_only_changes_are_rate_limited() {
         report_with(&mut network, 0, Status::Passing, &format!("took {round} ms"));
         network.run(SECOND);
     }
-    assert!((1..=2).contains(&(network.rumours - before)), "{}", network.rumours - before);
+    assert!((2..=3).contains(&(network.rumours - before)), "{}", network.rumours - before);
     let key = RecordKey::Check("agent-0".into(), "http".into());
     let Some(crate::model::RecordValue::Check(own)) = network.agent(0).own_record(&key) else {
         panic!()
     };
     assert_eq!(own.output, "took 599 ms", "its own agent has the last one");
+}
+
+#[test]
+fn the_first_output_after_each_registration_is_not_delayed() {
+    let mut network = web(2);
+    let shown_after = |network: &mut Network, output: &str| {
+        report_with(network, 0, Status::Critical, output);
+        network.run(SECOND);
+        network.agent(1).service("web").instances[0].instance.checks[0].check.output.clone()
+    };
+    let key = RecordKey::Check("agent-0".into(), "http".into());
+    network.register(0, &[check("agent-0", "http", Some("web-0"), Status::Critical)]);
+    assert_eq!(shown_after(&mut network, "refused"), "refused");
+    for later in ["", "timed out"] {
+        assert_eq!(shown_after(&mut network, later), "refused");
+    }
+    let unchanged = network.agent(0).own_record(&key).unwrap();
+    network.register(0, &[(key, unchanged)]);
+    assert_eq!(shown_after(&mut network, ""), "", "the check has not run yet");
+    assert_eq!(shown_after(&mut network, "404"), "404");
 }
 
 #[test]
