@@ -24,7 +24,7 @@ pub use fetch::{AclFetch, AclFetchStep, AclHead, AclUpdate};
 pub use fields::is_uuid;
 pub use policy::{AccessLevel, Policy, ResourceKind};
 pub(crate) use records::RecordKind;
-pub use records::{MANAGEMENT_POLICY_ID, RESERVED_ID_PREFIX};
+pub use records::{MANAGEMENT_POLICY_ID, RESERVED_ID_PREFIX, SERVER_TOKEN_ID};
 pub(crate) use request::AclAction;
 pub use request::{AclRequest, IMPORT_PARAMETER, bootstrap_refusal};
 pub use rules::TokenPermissions;
@@ -239,17 +239,18 @@ impl TokenStore {
     /// has read the ensemble.
     #[must_use]
     pub fn update_for_agent(&self, revision: Option<u64>) -> Option<AclUpdate> {
-        let stored = self.stored.as_ref()?;
-        let mut update = stored.update_since(revision)?;
-        let mut management = None;
-        for (id, token) in &self.tokens {
-            // An import from Consul stores this token too, and a copy has one record for a secret.
-            if token.rules.token_name() == MANAGEMENT_TOKEN && stored.token(id).is_none() {
-                management = Some(records::server_management_token(*id));
-            }
-        }
-        update.records.insert(RecordKind::Token.znode_name(records::SERVER_TOKEN_ID), management);
+        let mut update = self.stored.as_ref()?.update_since(revision)?;
+        let name = RecordKind::Token.znode_name(SERVER_TOKEN_ID);
+        update.records.insert(name, self.management_record());
         Some(update)
+    }
+
+    /// The record that stands for `initial_management`, without its secret. `None` if the ensemble
+    /// stores that token too, as after an import from Consul, because a secret has only one record.
+    fn management_record(&self) -> Option<records::AclRecord> {
+        let (id, _) = self.tokens.iter().find(|(_, token)| token.is_initial_management())?;
+        let is_stored = self.stored.as_ref()?.token(id).is_some();
+        (!is_stored).then(|| records::server_management_token(*id))
     }
 
     /// Replaces one of the agent's own tokens. An empty secret removes it.
@@ -327,6 +328,13 @@ impl TokenStore {
                 "No cluster leader: this agent does not know the token, and cannot read the ACLs in the ensemble",
             )),
         }
+    }
+}
+
+impl Token {
+    /// An ACL file may give this name to a token that has fewer permissions.
+    fn is_initial_management(&self) -> bool {
+        self.rules.token_name() == MANAGEMENT_TOKEN && self.policies == [MANAGEMENT_POLICY]
     }
 }
 

@@ -6,7 +6,7 @@
 //!
 //! Invariant: nothing is written until Consul has returned all records, with their secrets.
 
-use consul::acl::{IMPORT_PARAMETER, RESERVED_ID_PREFIX};
+use consul::acl::{IMPORT_PARAMETER, RESERVED_ID_PREFIX, SERVER_TOKEN_ID};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -162,6 +162,10 @@ fn read_consul(consul: SendRequest<'_>) -> Result<[Vec<Value>; 3], String> {
                 continue;
             }
             if word == "policy" && id.starts_with(RESERVED_ID_PREFIX) {
+                continue;
+            }
+            // If the source is Quorate, this token is in its files and not among its records.
+            if id == SERVER_TOKEN_ID {
                 continue;
             }
             // The lists omit the rules, and in older versions the secrets.

@@ -1,6 +1,6 @@
 //! The ACL endpoints that an agent serves without the ensemble.
 
-use super::records::{ANONYMOUS_ID, RecordKind};
+use super::records::{ANONYMOUS_ID, RecordKind, server_management_token};
 use super::{ANONYMOUS_TOKEN, FoundToken, ResourceKind, acl_disabled_error};
 use crate::api::{ApiContext, RoutedRequest};
 use crate::body::BodyFields;
@@ -27,7 +27,8 @@ pub(crate) fn describe_own_token(
 ) -> Result<ResponseOrWait, HttpRejection> {
     let store = &api.agent_info.acl;
     let secret = store.effective_secret(request.request.token_secret());
-    let token = match store.find_token(&super::hash_secret(secret))? {
+    let id = super::hash_secret(secret);
+    let token = match store.find_token(&id)? {
         FoundToken::Unrestricted => return Err(acl_disabled_error()),
         FoundToken::Stored(stored, token) => {
             return request.unindexed_reply(&stored.record_json(&token.record, secret));
@@ -40,6 +41,13 @@ pub(crate) fn describe_own_token(
         && !store.defines_anonymous
     {
         return request.unindexed_reply(&stored.record_json(anonymous, secret));
+    }
+    if let Some(stored) = &store.stored
+        && token.is_initial_management()
+    {
+        let unstored = server_management_token(id);
+        let record = stored.token(&id).map_or(&unstored, |token| &*token.record);
+        return request.unindexed_reply(&stored.record_json(record, secret));
     }
     let policies = token.policies.iter().map(|name| json!({ "ID": name, "Name": name }));
     request.unindexed_reply(&json!({

@@ -27,9 +27,10 @@ impl AclRequest<'_> {
     fn read_json(&self, store: &TokenStore) -> Result<(Value, u64), HttpRejection> {
         let shows_secrets = self.authorize(store)?;
         let stored = store.require_stored()?;
+        let management = store.management_record().filter(|it| it.kind() == self.kind);
         if self.action == AclAction::List {
             let mut list = Vec::new();
-            for record in stored.records(self.kind) {
+            for record in management.iter().chain(stored.records(self.kind)) {
                 if self.is_listed(record) {
                     list.push(stored.record_json(record, shown_secret(record, shows_secrets)));
                 }
@@ -39,7 +40,8 @@ impl AclRequest<'_> {
         let record = if self.action == AclAction::ReadByName {
             stored.record_named(self.kind, self.subject)
         } else {
-            stored.record(self.kind, self.subject)
+            let management = management.as_ref().filter(|it| it.id == self.subject);
+            management.or_else(|| stored.record(self.kind, self.subject))
         };
         let record = record.ok_or_else(|| self.not_found_error())?;
         let mut json = stored.record_json(record, shown_secret(record, shows_secrets));
@@ -81,6 +83,7 @@ fn has_service_identity(grants: &Grants, service: &str) -> bool {
 }
 
 /// What a client sees as the secret of a token. A copy that was loaded from disk has no secrets.
+/// Nor does the API reveal `initial_management`, which no client could revoke.
 fn shown_secret(record: &AclRecord, shows_secrets: bool) -> &str {
     if shows_secrets
         && let Some(token) = record.as_token()

@@ -2,10 +2,7 @@
 //!
 //! A field may be added later, but never renamed or given another meaning.
 
-use super::{
-    ANONYMOUS_TOKEN, AccessLevel, MANAGEMENT_POLICY, MANAGEMENT_TOKEN, Policy, READ_ONLY_POLICY,
-    TokenId,
-};
+use super::{ANONYMOUS_TOKEN, AccessLevel, MANAGEMENT_POLICY, Policy, READ_ONLY_POLICY, TokenId};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::fmt;
@@ -219,14 +216,15 @@ fn create_built_in_records() -> [Arc<AclRecord>; 3] {
     ]
 }
 
-/// The token of a server's `initial_management`, as the agents that forward to it store it.
+/// The token of a server's `initial_management`, as clients read it, and as the agents that forward
+/// to that server store it.
 pub(super) fn server_management_token(secret_hash: TokenId) -> AclRecord {
     let mut token = TokenContent::new("", "1970-01-01T00:00:00Z".to_owned());
     token.secret = None;
     token.secret_hash = secret_hash;
     token.grants.policies.push(MANAGEMENT_POLICY_ID.to_owned());
     let content = RecordContent::Token(token);
-    Arc::unwrap_or_clone(built_in_record(SERVER_TOKEN_ID, "", MANAGEMENT_TOKEN, content))
+    Arc::unwrap_or_clone(built_in_record(SERVER_TOKEN_ID, "", "Initial Management Token", content))
 }
 
 fn built_in_record(
@@ -265,7 +263,8 @@ pub const RESERVED_ID_PREFIX: &str = "00000000-0000-0000-0000-0000000000";
 pub const MANAGEMENT_POLICY_ID: &str = "00000000-0000-0000-0000-000000000001";
 const READ_ONLY_POLICY_ID: &str = "00000000-0000-0000-0000-000000000002";
 pub(super) const ANONYMOUS_ID: &str = "00000000-0000-0000-0000-000000000002";
-pub(super) const SERVER_TOKEN_ID: &str = "00000000-0000-0000-0000-000000000099";
+/// The accessor of the token in `acl.tokens.initial_management`.
+pub const SERVER_TOKEN_ID: &str = "00000000-0000-0000-0000-000000000099";
 
 /// The names of the templated policies that agents have.
 pub(super) const TEMPLATES: [(&str, IdentityKind); 3] = [

@@ -79,6 +79,12 @@ impl AclRequest<'_> {
             return Err(bootstrap_refusal("the ensemble already has ACLs"));
         }
         let planned = self.authorize(store).and_then(|_| {
+            if (self.kind, self.subject) == (RecordKind::Token, super::SERVER_TOKEN_ID) {
+                return invalid(
+                    "acl.tokens.initial_management defines this token: change it in the agents' \
+                     files, or create another with the policy global-management",
+                );
+            }
             let planner = WritePlanner { request: self, stored: store.require_stored()?, inputs };
             if self.action == AclAction::Delete {
                 planner.plan_deletion(store)

@@ -281,6 +281,48 @@ fn invalid_writes_are_refused_and_change_nothing() {
     }
 }
 
+/// A site whose files also have a token named `initial_management`, with this one policy.
+fn site_with_initial_management(secret: &str, policy: &str) -> Site {
+    let mut site = Site::new(false);
+    let rules = Policy::for_all_resources(AccessLevel::Write);
+    let store = Arc::make_mut(&mut site.agent.site.acl);
+    store.add_token(Some(secret), crate::acl::MANAGEMENT_TOKEN, &[(policy, &rules)]);
+    site
+}
+
+#[test]
+fn the_initial_management_token_is_listed_once_and_cannot_be_changed() {
+    let secret = uuid(1);
+    let mut site = site_with_initial_management(&secret, "global-management");
+    let list = format!("GET tokens?policy={}", crate::acl::MANAGEMENT_POLICY_ID);
+    let own_accessor = |site: &mut Site| {
+        let own = site.send(&secret, "GET token/self", &Value::Null);
+        serde_json::from_slice::<Value>(&own.body).unwrap()["AccessorID"].clone()
+    };
+    let accessor = own_accessor(&mut site);
+    let token = site.ok(&path("GET", "token", &accessor), Value::Null);
+    assert_eq!(token["SecretID"], "<hidden>");
+    assert_eq!(site.ok(&list, Value::Null), json!([token]));
+    assert_eq!(site.ok("GET roles", Value::Null), json!([]));
+    for method in ["PUT", "DELETE"] {
+        let refusal = site.send("root", &path(method, "token", &accessor), &token);
+        assert!(text(&refusal).contains("initial_management defines this token"), "{method}");
+    }
+
+    let imported = json!({ "SecretID": secret, "Policies": token["Policies"] });
+    let imported = site.ok("PUT token?imported-from=x", imported);
+    assert_eq!(site.ok(&list, Value::Null), json!([imported]));
+    assert_eq!(own_accessor(&mut site), imported["AccessorID"]);
+}
+
+#[test]
+fn the_name_of_a_token_does_not_make_it_a_management_token_on_other_agents() {
+    let site = site_with_initial_management("weak", "other");
+    let mut copy = StoredAcls::new("east");
+    copy.apply_update(site.agent.site.acl.update_for_agent(None).unwrap());
+    assert_eq!(copy.encode_copy(), b"[]");
+}
+
 #[test]
 fn bootstrap_gives_one_management_token() {
     let mut site = Site::new(false);
