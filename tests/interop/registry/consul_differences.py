@@ -42,6 +42,7 @@ DIFFERENCES = [
     # A client must not retry an invalid request.
     Difference("", "status", "clients retry after a 500", (500, 400)),
     Difference("tls_skip_verify|Script", "status", "fields without effect are ignored", (400, 200)),
+    Difference('"Timeout": ""', "status", "a client writes back what it has read", (400, 200)),
     Difference('"Port": (-1|65536)', "status", "the port is invalid", (200, 400)),
     Difference('^PUT /v1/catalog/register .*"Status": "fine"', "status", "only three are valid", (200, 400)),
     Difference("^GET /v1/agent/service/$", "status", "the id is missing", (404, 400)),

@@ -88,6 +88,12 @@ impl BodyFields {
         Ok(Duration::from_nanos(u64::try_from(self.take_nanos(name)?).unwrap_or(0)))
     }
 
+    /// The same, where an empty string counts as 0.
+    pub(crate) fn take_duration_or_empty(&mut self, name: &str) -> Result<Duration, HttpRejection> {
+        self.rest.retain(|(other, value)| !(is_same_field_name(other, name) && *value == ""));
+        self.take_duration(name)
+    }
+
     /// A duration that must not be negative. `None` if it is 0.
     pub(crate) fn take_positive_duration(
         &mut self,

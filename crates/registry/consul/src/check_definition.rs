@@ -18,8 +18,9 @@ pub(crate) fn parse_check(mut fields: BodyFields) -> Result<CheckDefinition, Htt
     let name = fields.take_string("Name")?;
     let notes = fields.take_string("Notes")?;
     let initial = parse_status(&fields.take_string("Status")?)?;
-    let interval = fields.take_duration("Interval")?;
-    let timeout = fields.take_duration("Timeout")?;
+    // A client may write back what it has read, and a check that does not run shows these as "".
+    let interval = fields.take_duration_or_empty("Interval")?;
+    let timeout = fields.take_duration_or_empty("Timeout")?;
     let ttl = fields.take_duration("TTL")?;
     let successes: u32 = fields.take_number("SuccessBeforePassing")?;
     let warning: u32 = fields.take_number("FailuresBeforeWarning")?;

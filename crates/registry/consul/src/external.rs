@@ -116,7 +116,6 @@ fn registered_node_name(api: &mut ApiContext<'_>, name: String) -> String {
 fn parse_service(mut fields: BodyFields) -> Result<(String, ServiceInstance), HttpRejection> {
     let (id, name) = (fields.take_string("ID")?, fields.take_string("Service")?);
     let service = ServiceInstance { name, ..parse_service_fields(&mut fields)? };
-    fields.ignore(&["CreateIndex", "ModifyIndex", "ContentHash", "Datacenter"]);
     fields.ignore(&["Namespace", "Partition", "PeerName", "Locality"]);
     fields.reject_unknown()?;
     if service.name.is_empty() {

@@ -155,6 +155,8 @@ fn parse_service(
 pub(crate) fn parse_service_fields(
     fields: &mut BodyFields,
 ) -> Result<ServiceInstance, HttpRejection> {
+    // A client may write back what it has read.
+    fields.ignore(&["CreateIndex", "ModifyIndex", "ContentHash", "Datacenter"]);
     for name in ["Proxy", "Connect"] {
         if fields.take_is_set(name) {
             let text = format!("{name} is not supported: Quorate has no service mesh");

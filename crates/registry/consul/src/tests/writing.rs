@@ -480,3 +480,23 @@ fn the_long_output_of_an_external_check_is_truncated() {
     agent.put("/v1/catalog/register", &node.to_string());
     assert_eq!(text(&agent.get("/v1/health/node/db")).matches('€').count(), 4096 / 3);
 }
+
+#[test]
+fn a_service_and_a_check_can_be_written_back_as_they_were_read() {
+    let mut agent = Agent::with_services();
+    let read = |agent: &mut Agent, target: &str| -> Value {
+        serde_json::from_slice(&agent.get(target).body).unwrap()
+    };
+    let before = read(&mut agent, "/v1/health/service/web");
+    let mut service = read(&mut agent, "/v1/agent/service/web-1");
+    service["Name"] = service["Service"].take();
+    agent.put("/v1/agent/service/register", &service.to_string());
+    // Ansible keeps these fields of a check, and adds its own.
+    let found = &read(&mut agent, "/v1/agent/checks")["service:web-1"];
+    let mut check = json!({ "ID": "service:web-1", "Ttl": "30s" });
+    for field in ["Name", "Notes", "ServiceID", "Interval", "Timeout"] {
+        check[field] = found[field].clone();
+    }
+    agent.put("/v1/agent/check/register", &check.to_string());
+    assert_eq!(read(&mut agent, "/v1/health/service/web"), before);
+}
