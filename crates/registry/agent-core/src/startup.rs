@@ -62,6 +62,13 @@ impl AgentCore {
         self.drain_layer_outputs(pending);
     }
 
+    /// Whether the operator has said that this agent is enough to begin a cluster, and its join
+    /// addresses have had their time to respond.
+    #[must_use]
+    pub fn may_begin_alone(&self, now: Time) -> bool {
+        self.expected_peers.founders == Some(1) && now.since(Time::ZERO) >= SLOW_SEED_WAIT
+    }
+
     /// Refuses a request that needs the catalog, if this agent does not have it yet.
     ///
     /// # Errors

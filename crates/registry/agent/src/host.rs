@@ -63,6 +63,8 @@ struct GossipHostInner {
     peer_inbox: PeerInbox,
     server: OnceLock<ServerEndpoint>,
     pool: GossipPool,
+    /// Whether this agent has an embedded member.
+    is_server: bool,
     /// Whether a name to join has not been resolved yet.
     is_resolving: AtomicBool,
     waiters: QueryWaiters,
@@ -132,6 +134,7 @@ impl GossipHost {
             peer_inbox: PeerInbox::new(),
             server: OnceLock::new(),
             pool: options.pool,
+            is_server: options.is_server(),
             is_resolving: AtomicBool::new(!options.join.is_empty()),
             waiters: QueryWaiters::default(),
             membership_version: watch::Sender::new(0),

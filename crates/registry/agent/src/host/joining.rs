@@ -83,12 +83,17 @@ impl GossipHost {
     /// Whether this agent may lack instances: it has just started, or has not met the cluster that
     /// it was told to join. It must then not delete copies of instances in other systems.
     pub(crate) fn has_partial_view(&self) -> bool {
-        self.with_registry(|registry, _, _| registry.is_partial()) || !self.has_joined()
+        self.with_registry(|registry, _, _| registry.is_partial() || !registry.has_catalog())
+            || !self.has_met_cluster()
     }
 
-    /// Whether this agent has a catalog, and has met the cluster that it was told to join.
+    /// Whether this agent has a catalog, and has met the cluster that it was told to join. A
+    /// server that may begin alone need not meet it: configuration tools give the first server the
+    /// addresses of all, and start the others later.
     pub(crate) fn has_joined(&self) -> bool {
-        self.with_registry(|registry, _, _| registry.has_catalog()) && self.has_met_cluster()
+        let is_first = self.0.is_server && self.with_core(|core, now, _| core.may_begin_alone(now));
+        self.with_registry(|registry, _, _| registry.has_catalog())
+            && (is_first || self.has_met_cluster())
     }
 
     /// Whether this agent knows another one, or was told to join none.

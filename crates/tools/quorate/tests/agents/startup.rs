@@ -2,6 +2,7 @@
 
 use super::Agent;
 use super::access::status;
+use super::servers::{KEY, has_voters, join_all, new_server};
 use rustix::process::Signal;
 
 const WEB: &str = "services = [{ name = \"web\" }]\n";
@@ -81,6 +82,22 @@ fn bootstrap_expect_lets_one_agent_begin_alone() {
     let absent = Agent::new("absent", "");
     let agent = Agent::started("a", &format!("bootstrap_expect = 1\n{WEB}{}", absent.join()));
     agent.shows("health/service/web", "200 OK", true);
+}
+
+#[test]
+fn a_bootstrap_server_serves_keys_before_the_other_servers_start() {
+    let mut servers = [new_server("s1", 1, KEY), new_server("s2", 0, KEY)];
+    servers.iter().for_each(|server| server.write("conf/join.hcl", &join_all(&servers)));
+    let [first, second] = &mut servers;
+    first.start();
+    first.shows("kv/a", "HTTP/1.1 404", true);
+    first.put("kv/a", "kept");
+    first.stop(Signal::TERM);
+    first.start();
+    first.shows("kv/a?raw", "kept", true);
+    second.start();
+    has_voters(second, &["s1", "s2"]);
+    second.shows("kv/a?raw", "kept", true);
 }
 
 #[test]

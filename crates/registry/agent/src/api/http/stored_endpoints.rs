@@ -53,7 +53,10 @@ impl HttpApi {
             if let Err(response) = ensemble.wait_for_connection().await {
                 return Some(response);
             }
-            if let Err(response) = self.require_known_policy() {
+            // A server's own ensemble has the default policy that applies to its keys.
+            if (ensemble.is_external() || !ensemble.has_synced_policy())
+                && let Err(response) = self.require_known_policy()
+            {
                 return Some(response);
             }
             // The ACLs may have arrived with the connection, so the request is authorized again.
