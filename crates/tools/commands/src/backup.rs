@@ -44,6 +44,7 @@ pub use new_ensemble::{InitialState, wait_for_epoch};
 pub use restore::RestoreArguments;
 pub(crate) use stream::stdout_file;
 pub(crate) use subtree::SERVERS_OWN;
+pub use summary::read_znodes;
 
 use crate::connect::ConnectOptions;
 use quorate_client::Client;

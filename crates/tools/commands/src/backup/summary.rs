@@ -6,13 +6,17 @@
 //! that a znode occurs twice.
 
 use crate::backup::snapshot::{Position, open_snapshot, reword_corruption_error};
+use crate::backup::stream::Stream;
 use crate::backup::subtree::is_in_subtree;
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use base::Zxid;
 use std::collections::BTreeMap;
+use std::fs::File;
 use std::hash::{DefaultHasher, Hash, Hasher};
+use std::io::{Read, Seek};
 use std::path::Path;
-use storage::{SnapshotItem, SnapshotTrailer};
+use std::sync::{Arc, Mutex};
+use storage::{Compression, Disk, SnapshotItem, SnapshotReader, SnapshotTrailer};
 use tree::{PartialBackupMarker, RestoreError, digest_of};
 use wire::{Acl, NodeRecord, OPEN_ACL_ID, TxnDigest};
 
@@ -49,11 +53,44 @@ pub(crate) struct SnapshotSummary {
 /// # Errors
 /// If the file is corrupt, truncated or not a snapshot.
 pub(crate) fn summarize(path: &Path, begun: Option<Zxid>) -> Result<SnapshotSummary> {
+    check_items(open_snapshot(path)?, path, begun, &mut |_| {})
+}
+
+/// Verifies an open backup, and passes each znode to `visit`. `zxid` is that of the exact state that
+/// the backup must have, if known.
+///
+/// # Errors
+/// If the backup is damaged, which may show only after its last znode.
+pub fn read_znodes(
+    backup: &File,
+    zxid: Option<Zxid>,
+    visit: &mut dyn FnMut(&NodeRecord<'_>),
+) -> Result<()> {
+    let (name, mut file, mut beginning) =
+        (Path::new("the backup"), backup.try_clone()?, Vec::new());
+    file.rewind()?;
+    (&file).take(Compression::BEGINNING_SIZE as u64).read_to_end(&mut beginning)?;
+    file.rewind()?;
+    let stream = Stream::Input(Arc::new(Mutex::new(file)));
+    let reader = SnapshotReader::open(&stream, name, Compression::of(&beginning));
+    let summary = check_items(reader.map_err(reword_corruption_error)?, name, zxid, visit)?;
+    ensure!(!summary.has_wrong_digest, "the znodes do not match the server's digest");
+    Ok(())
+}
+
+fn check_items(
+    mut reader: SnapshotReader<impl Disk>,
+    path: &Path,
+    begun: Option<Zxid>,
+    visit: &mut dyn FnMut(&NodeRecord<'_>),
+) -> Result<SnapshotSummary> {
     let damaged = || format!("{}: damaged", path.display());
-    let mut reader = open_snapshot(path)?;
     let mut checker = SnapshotChecker::new();
     while let Some(item) = reader.next_item().map_err(reword_corruption_error)? {
         checker.check(&item).with_context(damaged)?;
+        if let SnapshotItem::Node(node) = &item {
+            visit(node);
+        }
     }
     Ok(checker.finish(begun))
 }

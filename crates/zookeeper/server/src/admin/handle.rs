@@ -126,6 +126,26 @@ impl ServerHandle {
         export::export_snapshot(&self.0.upgrade().ok_or(STOPPED_MESSAGE)?)
     }
 
+    /// Writes the exact state to a temporary file. Unlike [`ServerHandle::export_snapshot`], this works
+    /// without a quorum. Blocks on the disk.
+    ///
+    /// # Errors
+    /// A message for the client that requested the snapshot.
+    pub fn export_exact_state(&self) -> Result<ExportedSnapshot, String> {
+        export::export_exactly(&self.0.upgrade().ok_or(STOPPED_MESSAGE)?)
+    }
+
+    /// Whether the tree stays within its limit if it grows by this many znodes, and bytes of paths and
+    /// data.
+    #[must_use]
+    pub fn has_room_in_tree(&self, znodes: i64, bytes: i64) -> bool {
+        let Some(state) = self.0.upgrade() else { return false };
+        let growth = znodes * tree::NODE_MEMORY as i64 + bytes;
+        let limit = state.published.tree_limit.load(Ordering::Relaxed);
+        let room = limit.saturating_sub(state.shared.tree().memory());
+        usize::try_from(growth).unwrap_or(0) <= room
+    }
+
     /// Writes a snapshot to the data directory, and returns its zxid and its length in bytes.
     /// Blocks on the disk.
     ///
