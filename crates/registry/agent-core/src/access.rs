@@ -322,7 +322,7 @@ impl AgentCore {
 
 /// Whether a gossip tag is only for other agents. Clients do not see such tags.
 pub(crate) fn is_internal_tag(tag: &str) -> bool {
-    let store_tags = [STORE_TAG, STORE_CLAIM_TAG, ENSEMBLE_TAG, MEMBER_ID_TAG];
+    let store_tags = [STORE_TAG, STORE_CLAIM_TAG, ENSEMBLE_TAG, MEMBER_ID_TAG, SNAPSHOTS_TAG];
     let access_tags = [EPOCH_TAG, DENY_SOURCE_TAG, CHECKSUM_TAG, TOKEN_SOURCE_TAG];
     store_tags.contains(&tag) || access_tags.contains(&tag) || tag == STARTUP_TAG
 }
@@ -335,6 +335,8 @@ pub const ENSEMBLE_TAG: &str = "ensemble";
 pub const STORE_CLAIM_TAG: &str = "store-claim";
 /// The id of a server's member.
 pub const MEMBER_ID_TAG: &str = "member-id";
+/// Says that a server knows the znodes of a snapshot's restore. Release 1.2 does not.
+pub const SNAPSHOTS_TAG: &str = "snap";
 const EPOCH_TAG: &str = "acl-epoch";
 const DENY_SOURCE_TAG: &str = "acl-deny";
 const CHECKSUM_TAG: &str = "acl-sum";

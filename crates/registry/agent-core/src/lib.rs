@@ -33,7 +33,9 @@ mod sessions;
 mod startup;
 mod stored_acls;
 
-pub use access::{AclConsistencyReport, ENSEMBLE_TAG, MEMBER_ID_TAG, STORE_CLAIM_TAG, STORE_TAG};
+pub use access::{
+    AclConsistencyReport, ENSEMBLE_TAG, MEMBER_ID_TAG, SNAPSHOTS_TAG, STORE_CLAIM_TAG, STORE_TAG,
+};
 pub use configuration::{FileRegistration, ReloadableConfig};
 pub use forwarding::{ForwardedPresence, HEARTBEATS_PER_GRACE, ServerRotation, heartbeat_interval};
 pub use machine::{AgentCore, Output, StartupSettings, member_tags};

@@ -45,7 +45,8 @@ pub use host::GossipHost;
 pub use host::start::{StartError, new_id};
 pub use keyring::{InvalidKeyError, KEY, KeyFileError, Keyring};
 pub use servers::{
-    MemberFailure, MemberRunner, RunningMember, ServerStatusReader, member_config_path,
+    ExportedBackup, MemberBackups, MemberFailure, MemberRunner, RunningMember, ServerStatusReader,
+    member_config_path,
 };
 pub use store::ensemble::check_ensemble_acls;
 pub use web::percent_encode;

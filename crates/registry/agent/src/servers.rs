@@ -12,6 +12,7 @@
 //! | `member`, `founding`, `files` | starts the member, and founds or joins the ensemble |
 //! | `renaming` | decides which server runs which member |
 //! | `known_agents` | finds the other agents after a change of address |
+//! | `snapshots` | saves and restores Consul's snapshots |
 //! | `voters` | changes the members through the log, and reports them |
 //!
 //! # Invariants
@@ -30,13 +31,16 @@ mod known_agents;
 mod member;
 mod renaming;
 mod requests;
+mod snapshots;
 mod status_reader;
 mod voters;
 
 pub(crate) use connection::{ServerAcceptor, ServerDialer};
 pub(crate) use endpoint::ServerEndpoint;
 pub use files::member_config_path;
-pub(crate) use forwarder::Forwarder;
+pub(crate) use forwarder::{ForwardedSnapshot, Forwarder};
 pub(crate) use member::EmbeddedMember;
 pub use member::{MemberFailure, MemberRunner, RunningMember};
+pub use snapshots::{ExportedBackup, MemberBackups};
+pub(crate) use snapshots::{SnapshotResponse, SnapshotTask, SnapshotTurns};
 pub use status_reader::ServerStatusReader;

@@ -119,6 +119,7 @@ impl<'a> ApiRequest<'a> {
             ["/v1/health/", "/v1/catalog/", "/v1/coordinate/", "/v1/status/", "/v1/quorate/"];
         (self.method == "GET" && reads.iter().any(|prefix| self.path.starts_with(prefix)))
             || self.path == "/v1/catalog/deregister"
+            || self.path == crate::SNAPSHOT_PATH
     }
 
     /// Shortens the `wait` of a blocking query, so that it ends within `limit` despite its jitter.

@@ -6,6 +6,7 @@
 //! the ensemble.
 
 pub(crate) mod import;
+mod indexes;
 mod json_types;
 pub(crate) mod keys;
 pub(crate) mod sessions;
@@ -15,7 +16,9 @@ use crate::acl::{AccessLevel, ResourceKind, TokenPermissions};
 use crate::agent_info::AgentInfo;
 use crate::api::{add_jitter, to_json_bytes, to_json_bytes_with_capacity};
 use crate::contract::{ApiRequest, ApiResponse};
-use crate::kv::{KEY_MAX_BYTES, KeyValueEntry, Operation, SLASHES_MAX, SessionRecord, ZnodeLayout};
+use crate::kv::{
+    IndexOffset, KEY_MAX_BYTES, KeyValueEntry, Operation, SLASHES_MAX, SessionRecord, ZnodeLayout,
+};
 use crate::options::QueryOptions;
 use crate::rejection::HttpRejection;
 use crate::routes::{self, Handler};
@@ -38,6 +41,7 @@ pub struct EnsembleRequest {
     pub rules: Arc<TokenPermissions>,
     format: ResponseFormat,
     is_pretty: bool,
+    index_offset: IndexOffset,
 }
 
 /// The work that a request needs from the ensemble.
@@ -166,6 +170,7 @@ fn parse_routed_request(
         rules: permissions,
         format,
         is_pretty: options.pretty,
+        index_offset: IndexOffset::default(),
     })
 }
 
@@ -218,6 +223,7 @@ fn authorize(
         }
         Operation::List(_) | Operation::Names(_) => Ok(()),
         Operation::DeleteAll { prefix, .. } => permissions.require_all_keys(prefix),
+        Operation::Restore(_) => permissions.require_all_keys(""),
     }
 }
 

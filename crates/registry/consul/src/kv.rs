@@ -17,22 +17,26 @@
 //! Modules: `layout` defines the paths, `record` the data of a key's znode, and `session` the data
 //! of a session's znode. `view` holds the results of reads, and `operation` defines the client
 //! operations. `draft` and `apply` execute the operations on a view, and `plan` turns the result
-//! into writes.
+//! into writes. `restore` and `index_offset` have the rules for restoring a snapshot.
 
 mod apply;
 mod draft;
 mod escape;
+mod index_offset;
 mod layout;
 mod operation;
 mod plan;
 mod read_set;
 mod record;
+mod restore;
 mod session;
 
+pub use index_offset::{IndexOffset, SnapshotOrigin};
 pub use layout::{KEY_MAX_BYTES, SLASHES_MAX, ZnodeLayout};
 pub use operation::{KeyValueEntry, Operation, OperationError};
 pub use plan::{PlannedWrite, TxnOutcome, TxnPlan};
 pub use read_set::{FetchedZnode, ReadSet, RequiredRead};
+pub use restore::{EphemeralKeys, RestoreProgress, RestoreStep, restored_znode};
 pub use session::SessionRecord;
 
 #[cfg(test)]

@@ -48,6 +48,7 @@ mod options;
 mod registration;
 mod rejection;
 mod routes;
+mod snapshot;
 mod unsupported;
 
 pub use agent_info::{AgentInfo, GossipMember, SERVER_ROLE};
@@ -62,7 +63,10 @@ pub use external::datacenter_in_body;
 pub use filter::{Filter, FilterError};
 pub use go_duration::parse_duration;
 pub use options::no_path_to_dc_response;
-pub use routes::{AgentEndpoint, IMPORT_PATH, KEYRING_PATH, QuorumEndpoint, RequestDestination};
+pub use routes::{
+    AgentEndpoint, IMPORT_PATH, KEYRING_PATH, QuorumEndpoint, RequestDestination, SNAPSHOT_PATH,
+};
+pub use snapshot::SnapshotRequest;
 
 #[cfg(test)]
 mod tests;

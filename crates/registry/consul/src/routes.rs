@@ -9,7 +9,7 @@ mod table;
 mod tests;
 
 pub(crate) use table::ROUTES;
-pub use table::{IMPORT_PATH, KEYRING_PATH};
+pub use table::{IMPORT_PATH, KEYRING_PATH, SNAPSHOT_PATH};
 
 use crate::acl::{AclAction, RecordKind};
 use crate::api::{ApiContext, RoutedRequest};
@@ -48,6 +48,8 @@ pub enum AgentEndpoint {
     ExplainService,
     /// The import of Consul's keys and sessions.
     Import,
+    /// Saving and restoring snapshots.
+    Snapshot,
 }
 
 /// An endpoint that servers answer from their Raft member. Without servers, a host passes the

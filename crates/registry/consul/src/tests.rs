@@ -2,6 +2,7 @@
 
 mod access;
 mod reading;
+mod snapshots;
 mod stored;
 mod stored_acls;
 mod waiting;

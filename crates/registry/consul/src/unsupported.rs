@@ -18,7 +18,6 @@ pub(crate) enum MissingFeature {
     OtherAcls,
     ServiceMesh,
     Tenancy,
-    Snapshots,
     RaftOperations,
     AgentInternals,
     CoordinateUpdates,
@@ -65,10 +64,6 @@ impl MissingFeature {
             MissingFeature::Tenancy => {
                 "there is only one namespace, and datacenters need no peering: start some agents \
                  in each with `--wan`"
-            }
-            MissingFeature::Snapshots => {
-                "Consul's snapshots are not supported: keys, sessions and ACLs are in the \
-                 ensemble, so use `quorate backup` and `quorate restore`"
             }
             MissingFeature::RaftOperations => {
                 "this operation is not supported: agents with `--embedded-ensemble` list and \

@@ -5,6 +5,7 @@ mod extra_endpoints;
 mod key_import;
 mod port;
 mod server_endpoints;
+mod snapshot_endpoint;
 mod stored_endpoints;
 
 use crate::agent::ControlRequest;
@@ -14,6 +15,7 @@ use crate::config::options::AgentOptions;
 use crate::host::peer_requests;
 use crate::host::waiters::QueryWaiter;
 use crate::host::{GossipHost, ResolveMode, SaveScope};
+use crate::servers::SnapshotTurns;
 use crate::store::KeyStore;
 use crate::store::cluster_view::{ClusterView, ClusterWatch};
 use base::Time;
@@ -50,6 +52,7 @@ struct HttpApiInner {
     is_dev: bool,
     /// Whether gossip is encrypted.
     is_encrypted: bool,
+    snapshot_turns: SnapshotTurns,
 }
 
 impl HttpApi {
@@ -74,6 +77,7 @@ impl HttpApi {
             serves_console: options.config.ui,
             is_dev: options.config.dev,
             is_encrypted: !options.keys.is_empty(),
+            snapshot_turns: SnapshotTurns::default(),
         }))
     }
 

@@ -6,6 +6,10 @@
 //! one. A long HTTP body follows its response in parts, because each message is copied several
 //! times.
 
+mod bodies;
+
+pub(super) use bodies::body_channel;
+
 use super::requests::{BODY_PART_BYTES, Hello, ServerRequest, ServerResponse};
 use crate::config::RpcTlsConfig;
 use crate::config::options::AgentOptions;

@@ -1,5 +1,7 @@
 //! Serves the connections of the agents that forward to this server, and of the other servers.
 
+mod snapshots;
+
 use super::connection::{Caller, IDLE_MAX, REQUEST_MAX_BYTES, ServerAcceptor, ServerConnection};
 use super::member::EmbeddedMember;
 use super::requests::{ServerRequest, ServerResponse};
@@ -79,6 +81,9 @@ impl ServerEndpoint {
         loop {
             let request: ServerRequest =
                 timeout(2 * IDLE_MAX, connection.receive(REQUEST_MAX_BYTES)).await??;
+            if let ServerRequest::Snapshot(request) = &request {
+                return Box::pin(self.serve_snapshot(connection, request)).await;
+            }
             let response = tokio::select! {
                 response = self.handle(&request, caller) => response,
                 () = connection.closed(), if request.is_read() => return Ok(()),
@@ -115,6 +120,7 @@ impl ServerEndpoint {
                 let done = self.0.http_api.force_leave_for_agent(name, token).await;
                 ServerResponse::http(done.err().unwrap_or_else(|| ApiResponse::text(200, "")))
             }
+            ServerRequest::Snapshot(_) => unreachable!("it is served with its connection"),
             ServerRequest::Describe => ServerResponse::json(&member.report()),
             ServerRequest::Join if caller.may_be_server => {
                 repeatable(member.add_observer(&caller.name).await)
@@ -182,7 +188,9 @@ impl ServerRequest {
     fn needs(&self) -> Needs {
         match self {
             // An HTTP request decides that itself.
-            ServerRequest::Describe | ServerRequest::Http(_) => Needs::Nothing,
+            ServerRequest::Describe | ServerRequest::Http(_) | ServerRequest::Snapshot(_) => {
+                Needs::Nothing
+            }
             ServerRequest::Join | ServerRequest::ForceLeave(..) => Needs::Quorum,
             ServerRequest::Heartbeat(_)
             | ServerRequest::WaitForAcls(..)

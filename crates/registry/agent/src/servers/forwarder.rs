@@ -5,6 +5,9 @@
 
 mod acl_copy;
 mod sessions;
+mod snapshots;
+
+pub(crate) use snapshots::ForwardedSnapshot;
 
 use super::connection::{ServerConnection, ServerDialer};
 use super::requests::{ServerRequest, ServerResponse};
@@ -13,7 +16,7 @@ use crate::host::GossipHost;
 use crate::host::peer_requests::ForwardedHttpRequest;
 use crate::host::start::random_seeded_rng;
 use crate::store::acl_passes::AclPasses;
-use crate::store::cluster_view::{ClusterWatch, KnownServer};
+use crate::store::cluster_view::{ClusterView, ClusterWatch, KnownServer};
 use crate::store::ensemble::ResponseMemory;
 use agent_core::ServerRotation;
 use consul::{ApiRequest, ApiResponse, QuorumEndpoint};
@@ -152,11 +155,9 @@ impl Forwarder {
         within: Duration,
     ) -> Result<ServerResponse, ForwardError> {
         let view = Arc::clone(&self.0.cluster.borrow());
-        let is_alive: Vec<bool> = view.servers.iter().map(|server| server.is_alive).collect();
-        let order = self.lock_rotation().order(&is_alive);
         let may_repeat = request.is_read() || !matches!(request, ServerRequest::Http(_));
-        let mut failure = ForwardError::Unreachable("this agent has not found a server".to_owned());
-        for position in order {
+        let mut failure = ForwardError::no_server();
+        for position in self.server_order(&view) {
             let server = &view.servers[position];
             let connection = match self.0.dialer.connect(server.address).await {
                 Ok(connection) => connection,
@@ -165,13 +166,8 @@ impl Forwarder {
                     continue;
                 }
             };
-            let response = tokio::select! {
-                response = timeout(within, self.exchange(server, connection, request)) => {
-                    response.map_err(io::Error::from).flatten()
-                }
-                () = self.failure_of(server) => Err(io::Error::other("it has failed")),
-            };
-            match response {
+            let exchange = self.exchange(server, connection, request);
+            match self.wait_for_server(server, within, exchange).await {
                 Ok(result @ (ServerResponse::Done(_) | ServerResponse::Http { .. })) => {
                     self.lock_rotation().prefer(position);
                     return Ok(result);
@@ -191,6 +187,25 @@ impl Forwarder {
             }
         }
         Err(failure)
+    }
+
+    /// The positions of the servers in the view, in the order in which to try them.
+    fn server_order(&self, view: &ClusterView) -> Vec<usize> {
+        let is_alive: Vec<bool> = view.servers.iter().map(|server| server.is_alive).collect();
+        self.lock_rotation().order(&is_alive)
+    }
+
+    /// Gives an exchange up after `within`, or when its server fails.
+    async fn wait_for_server<T>(
+        &self,
+        server: &KnownServer,
+        within: Duration,
+        exchange: impl Future<Output = io::Result<T>>,
+    ) -> io::Result<T> {
+        tokio::select! {
+            result = timeout(within, exchange) => result?,
+            () = self.failure_of(server) => Err(io::Error::other("it has failed")),
+        }
     }
 
     /// Sends a request to one server, and receives its whole response.
@@ -235,6 +250,10 @@ impl Forwarder {
 }
 
 impl ForwardError {
+    fn no_server() -> ForwardError {
+        ForwardError::Unreachable("this agent has not found a server".to_owned())
+    }
+
     /// A server that has responded says more than one that has not.
     fn or_unreachable(self, server: &KnownServer, error: &io::Error) -> ForwardError {
         match self {

@@ -6,6 +6,7 @@ use super::founding::{FirstStep, first_step};
 use super::known_agents::remember_agents;
 use super::renaming::{has_lost_member, reason_to_stay_out, reason_to_wait, servers_by_label};
 use super::requests::{ServerReport, ServerRequest};
+use super::snapshots::MemberBackups;
 use crate::agent::ControlRequest;
 use crate::config::options::AgentOptions;
 use crate::host::GossipHost;
@@ -48,6 +49,8 @@ pub trait RunningMember: Debug + Send {
     fn client_address(&self) -> SocketAddr;
     /// Its response to `qsts`.
     fn status(&self) -> Option<MemberStatus>;
+    /// Its backups.
+    fn backups(&self) -> Arc<dyn MemberBackups>;
     /// Why it must be stopped, if it must.
     fn failure(&self) -> Option<MemberFailure>;
     /// Stops it. This blocks.
@@ -157,6 +160,10 @@ impl EmbeddedMember {
 
     pub(super) fn status(&self) -> Option<MemberStatus> {
         self.lock_state().running.as_ref()?.status()
+    }
+
+    pub(super) fn backups(&self) -> Option<Arc<dyn MemberBackups>> {
+        Some(self.lock_state().running.as_ref()?.backups())
     }
 
     pub(super) fn member_id(&self) -> Option<i64> {

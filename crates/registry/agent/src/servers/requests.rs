@@ -57,6 +57,10 @@ pub(super) enum ServerRequest {
     /// Adds the calling server as an observer.
     #[n(9)]
     Join,
+    /// Handles a request for `/v1/snapshot`, and then closes the connection. For a restore, the result
+    /// `Done` asks for the body. An archive follows the [`ServerResponse::Http`] as a stream.
+    #[n(20)]
+    Snapshot(#[n(0)] ForwardedHttpRequest),
 }
 
 #[derive(Clone, Debug, Encode, Decode)]

@@ -8,7 +8,9 @@ use crate::config::options::AgentOptions;
 use crate::host::GossipHost;
 use crate::host::state_files::read_store_id;
 use crate::store::choice::{ClaimStatus, StoreClaim, StoreUser};
-use agent_core::{AgentCore, ENSEMBLE_TAG, MEMBER_ID_TAG, STORE_CLAIM_TAG, STORE_TAG, member_tags};
+use agent_core::{
+    AgentCore, ENSEMBLE_TAG, MEMBER_ID_TAG, SNAPSHOTS_TAG, STORE_CLAIM_TAG, STORE_TAG, member_tags,
+};
 use consul::ApiResponse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -108,6 +110,7 @@ pub(crate) fn initial_tags(options: &AgentOptions) -> BTreeMap<String, String> {
         role = StoreRole::NewServer;
         tags.insert(consul::SERVER_ROLE.0.to_owned(), consul::SERVER_ROLE.1.to_owned());
         tags.insert(RAFT_PORT_TAG.to_owned(), options.raft_port().to_string());
+        tags.insert(SNAPSHOTS_TAG.to_owned(), String::new());
     }
     tags.insert(STORE_TAG.to_owned(), role.tag_value().to_owned());
     if role != StoreRole::Client {

@@ -10,10 +10,12 @@ mod acl_requests;
 mod default_policy;
 mod error;
 mod forwarded_agents;
+mod index_offset;
 mod janitor;
 mod keys_home;
 mod operations;
 mod response_memory;
+mod restore;
 mod session_keeper;
 mod sessions;
 mod skip_acl;
@@ -22,7 +24,9 @@ mod store_comparison;
 pub(crate) use error::EnsembleError;
 pub(crate) use keys_home::{AbsentNodes, KeysHome};
 pub(crate) use response_memory::ResponseMemory;
+pub(crate) use restore::RestoreSession;
 pub use skip_acl::check_ensemble_acls;
+pub(crate) use store_comparison::store_id;
 
 use crate::config::options::AgentOptions;
 use crate::host::GossipHost;
@@ -30,7 +34,7 @@ use crate::host::start::StartError;
 use crate::store::acl_passes::AclPasses;
 use crate::store::cluster_view::ClusterWatch;
 use agent_core::{ForwardedPresence, SessionExpiryTracker};
-use consul::kv::{Operation, SessionRecord, ZnodeLayout};
+use consul::kv::{IndexOffset, Operation, SessionRecord, ZnodeLayout};
 use consul::{ApiResponse, EnsembleAction, EnsembleRequest};
 use quorate_client::{Builder, Client, Error};
 use std::sync::atomic::AtomicBool;
@@ -72,6 +76,7 @@ struct EnsembleClientInner {
     has_shared_policy: AtomicBool,
     acl_passes: AclPasses<acl_copy::SeenHead>,
     keys_home: Mutex<KeysHome>,
+    index_offset: watch::Sender<IndexOffset>,
     /// Whether the keys must stay with Consul until they are imported.
     expects_consul_keys: bool,
     forwarded_agents: Mutex<ForwardedPresence>,
@@ -120,6 +125,7 @@ impl EnsembleClient {
             has_shared_policy: AtomicBool::new(false),
             acl_passes: AclPasses::default(),
             keys_home: Mutex::new(KeysHome::Unclaimed),
+            index_offset: watch::Sender::default(),
             expects_consul_keys: keys_home::expects_consul_keys(options),
             forwarded_agents: Mutex::default(),
             store_verdict: watch::Sender::new(None),
@@ -207,8 +213,17 @@ impl EnsembleClient {
 
     /// Executes a client's request.
     pub(crate) async fn handle_request(&self, request: &EnsembleRequest) -> ApiResponse {
-        let done = self.execute_request(request).await;
-        done.unwrap_or_else(|problem| problem.http_response(&self.0.servers))
+        let mut offsets = self.0.index_offset.subscribe();
+        loop {
+            let request = request.with_index_offset(*offsets.borrow_and_update());
+            tokio::select! {
+                done = self.execute_request(&request) => {
+                    return done.unwrap_or_else(|problem| problem.http_response(&self.0.servers));
+                }
+                // The query may wait for an index of the ensemble that the snapshot is from.
+                Ok(()) = offsets.changed(), if request.is_blocking_read() => {}
+            }
+        }
     }
 
     async fn execute_request(
@@ -221,8 +236,7 @@ impl EnsembleClient {
                 if let (Some(wait), [operation]) = (request.wait, &operations[..]) {
                     self.run_blocking_query(operation, wait).await?;
                 }
-                let attempt = || self.respond_to_operations(request, operations);
-                self.0.response_memory.retry_until_it_fits(attempt).await?
+                self.respond_when_restored(request, operations).await?
             }
             EnsembleAction::CreateSession(session) => {
                 request.session_created_response(&self.create_session(&client, session).await?)
@@ -246,6 +260,22 @@ impl EnsembleClient {
         })
     }
 
+    /// Waits while a restore is among the keys that the operations list.
+    async fn respond_when_restored(
+        &self,
+        request: &EnsembleRequest,
+        operations: &[Operation],
+    ) -> Result<ApiResponse, EnsembleError> {
+        let until = tokio::time::Instant::now() + restore::LIST_WAIT_MAX;
+        loop {
+            let attempt = || self.respond_to_operations(request, operations);
+            match self.0.response_memory.retry_until_it_fits(attempt).await {
+                Err(EnsembleError::HalfRestored) => self.wait_for_restore_step(until).await?,
+                done => return done,
+            }
+        }
+    }
+
     async fn respond_to_operations(
         &self,
         request: &EnsembleRequest,
@@ -257,6 +287,9 @@ impl EnsembleClient {
             false => None,
         };
         let (outcome, reservation) = self.execute_operations(operations, request.is_stale).await?;
+        if outcome.is_half_restored() {
+            return Err(EnsembleError::HalfRestored);
+        }
         let request = request.clone();
         Ok(reservation.build_response(move || request.outcome_response(outcome)).await)
     }
@@ -329,7 +362,9 @@ impl EnsembleClient {
         }
         self.sync_policy_epoch(client).await?;
         self.learn_keys_home(client).await?;
+        self.read_index_offset(client).await?;
         *prepared = session;
+        tokio::spawn(self.clone().follow_index_offset(client.clone()));
         tokio::spawn(self.clone().follow_keys_home(client.clone()));
         tokio::spawn(self.clone().keep_policy_in_sync(client.clone()));
         if let Some(subtree) = self.0.subtree.clone() {

@@ -82,6 +82,11 @@ impl AclHead {
         serde_json::to_vec(&next).expect("memory never fails")
     }
 
+    /// The same head without its list of the latest writes.
+    pub(super) fn without_history(&self) -> AclHead {
+        AclHead { recent: VecDeque::new(), ..*self }
+    }
+
     /// `None` if that revision is not among the latest ones.
     fn changes_since(&self, revision: u64) -> Option<BTreeSet<String>> {
         if revision == self.revision {
@@ -146,10 +151,7 @@ impl AclFetch {
     /// Adds a znode, with the zxids that created and last changed it. Returns `false` if it is no
     /// record, and so counts as missing.
     pub fn add_record(&mut self, name: &str, data: &[u8], indexes: (u64, u64)) -> bool {
-        let record = serde_json::from_slice::<AclRecord>(data).ok();
-        let Some(record) = record.filter(|record| record.znode_name() == name) else {
-            return false;
-        };
+        let Some(record) = AclRecord::decode(name, data) else { return false };
         self.update.records.insert(name.to_owned(), Some(AclRecord { indexes, ..record }));
         true
     }

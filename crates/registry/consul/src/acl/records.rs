@@ -102,6 +102,12 @@ pub(super) enum IdentityKind {
 }
 
 impl AclRecord {
+    /// The record in the znode with this name, if it has one.
+    pub(super) fn decode(name: &str, data: &[u8]) -> Option<AclRecord> {
+        let record = serde_json::from_slice::<AclRecord>(data).ok();
+        record.filter(|record| record.znode_name() == name)
+    }
+
     pub(super) fn kind(&self) -> RecordKind {
         match self.content {
             RecordContent::Policy(_) => RecordKind::Policy,

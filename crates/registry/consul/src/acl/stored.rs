@@ -200,6 +200,11 @@ impl StoredAcls {
         self.records.size()
     }
 
+    /// All records that have a znode, by its name.
+    pub(super) fn znodes(&self) -> impl Iterator<Item = (&String, &AclRecord)> {
+        self.records.iter().map(|(name, record)| (name, &**record))
+    }
+
     pub(super) fn has_znode(&self, name: &str) -> bool {
         self.records.contains_key(name)
     }

@@ -45,7 +45,7 @@ pub struct AclWritePlan {
     pub head: Vec<u8>,
     /// Children of the head, by name. Empty if there is nothing to write.
     pub records: Vec<(String, RecordWrite)>,
-    result: Value,
+    pub(super) result: Value,
 }
 
 /// The change of one znode.

@@ -109,6 +109,10 @@ impl EnsembleRequest {
     /// Builds the response from the outcome of the operations.
     #[must_use]
     pub fn outcome_response(&self, mut outcome: TxnOutcome) -> ApiResponse {
+        if outcome.is_half_restored() {
+            return ApiResponse::text(500, &OperationError::HalfRestored.to_string());
+        }
+        self.add_index_offset(&mut outcome);
         let is_visible = |key: &str| self.rules.allows(ResourceKind::Key, AccessLevel::Read, key);
         outcome.entries.retain(|entry| is_visible(&entry.key));
         outcome.names.retain(|name| is_visible(name));
@@ -142,7 +146,7 @@ impl EnsembleRequest {
             ResponseFormat::Success => match outcome.failures.first() {
                 None => self.json_response(200, &true),
                 Some((_, OperationError::Refused(_))) => self.json_response(200, &false),
-                Some((_, OperationError::Invalid(why))) => ApiResponse::text(500, why),
+                Some((_, error)) => ApiResponse::text(500, &error.to_string()),
             },
             ResponseFormat::Transaction | ResponseFormat::Sessions => {
                 self.transaction_response(outcome)

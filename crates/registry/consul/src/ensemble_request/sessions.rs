@@ -191,7 +191,9 @@ impl EnsembleRequest {
         let sessions = sessions.iter().filter(|(_, session, _)| {
             self.rules.allows(ResourceKind::Session, AccessLevel::Read, &session.node)
         });
-        let shapes = sessions.map(|(id, session, at)| SessionJson::new(id, session, *at));
+        let offset = self.index_offset;
+        let shapes = sessions.map(|(id, it, at)| SessionJson::new(id, it, offset.index(*at)));
+        let index = offset.index(index);
         with_index_headers(self.json_response(200, &shapes.collect::<Vec<_>>()), index)
     }
 }

@@ -41,7 +41,7 @@ impl PlanBuilder<'_> {
             },
             Operation::List(prefix) => self.list_prefix(prefix),
             Operation::Names(prefix) => {
-                names.extend(self.key_names(prefix)?);
+                names.extend(self.listable_names(prefix)?);
                 Ok(Vec::new())
             }
             Operation::Delete { key, index } => {
@@ -70,6 +70,7 @@ impl PlanBuilder<'_> {
             Operation::Free { key, session, delay, deletes } => {
                 self.release_ended_lock(key, session, *delay, *deletes)
             }
+            Operation::Restore(step) => self.restore(step).map(|()| Vec::new()),
         }
     }
 
@@ -215,7 +216,7 @@ impl PlanBuilder<'_> {
 
     fn list_prefix(&mut self, prefix: &str) -> PlanningResult<Vec<KeyValueEntry>> {
         let mut is_known = true;
-        for key in self.key_names(prefix)? {
+        for key in self.listable_names(prefix)? {
             is_known &= self.current_entry(&key).is_ok();
         }
         if !is_known {

@@ -9,6 +9,9 @@
 //! ROOT/marks/NUMBER          written whenever a key that hashes to this number is deleted
 //! ROOT/marks/folders         written before a directory of keys is created
 //! ROOT/marks/bridged         exists once a bridge has left the keys with a running Consul
+//! ROOT/marks/restorer        ephemeral: the lock that allows one restore of a snapshot at a time
+//! ROOT/marks/restoring       exists from the first change of a restore until it is complete
+//! ROOT/marks/index-offset    what indexes exceed their zxids by, if anything
 //! ROOT/clock                 written to learn the ensemble's time
 //! ROOT/janitor               the election of the agent that cleans up after other agents
 //! ROOT/reapers               the semaphore of the agents that end the sessions of other agents
@@ -139,6 +142,45 @@ impl ZnodeLayout {
     #[must_use]
     pub fn bridge_marker(&self) -> String {
         format!("{}/marks/bridged", self.root)
+    }
+
+    /// The ephemeral znode of the restore that is running.
+    #[must_use]
+    pub fn restore_lock_path(&self) -> String {
+        format!("{}/marks/restorer", self.root)
+    }
+
+    /// The znode with the [progress](crate::kv::RestoreProgress) of an unfinished restore.
+    #[must_use]
+    pub fn restore_marker(&self) -> String {
+        format!("{}/marks/restoring", self.root)
+    }
+
+    /// The znode with the [`IndexOffset`](crate::kv::IndexOffset), if that is not 0.
+    #[must_use]
+    pub fn index_offset_path(&self) -> String {
+        format!("{}/marks/index-offset", self.root)
+    }
+
+    /// The key that a znode holds. `None` if it is not the znode of a key.
+    #[must_use]
+    pub fn key_of_path(&self, path: &str) -> Option<String> {
+        let mut names = path.strip_prefix(&self.keys_root())?.strip_prefix('/')?.split('/');
+        let mut directory = String::new();
+        loop {
+            match ZnodeLayout::parse_child(&directory, names.next()?)? {
+                DirectoryChild::Directory(below) => directory = below,
+                DirectoryChild::Key(key) => return names.next().is_none().then_some(key),
+            }
+        }
+    }
+
+    /// About how many bytes the write of a key adds to a multi, which also updates each directory
+    /// above the key. An escaped character takes three times its bytes.
+    #[must_use]
+    pub fn write_size(key: &str, value_bytes: usize) -> usize {
+        let depth = 1 + key.matches('/').count();
+        depth * (3 * key.len() + 100) + value_bytes
     }
 
     /// Interprets the name of a znode in a directory. `None` if it is neither a key nor a
@@ -275,7 +317,7 @@ fn directory_names(prefix: &str) -> impl Iterator<Item = &str> {
 
 #[cfg(test)]
 mod tests {
-    use super::{DirectoryChild, ZnodeLayout};
+    use super::ZnodeLayout;
     use proptest::prelude::*;
 
     /// Agents of all releases must agree on a key's marker.
@@ -310,15 +352,9 @@ mod tests {
         fn a_znode_path_decodes_to_its_key(key in "[a/+%.é\u{1}]{1,12}") {
             let layout = ZnodeLayout::new("/c");
             let path = layout.key_path(&key);
-            let mut directory = String::new();
-            let mut found = None;
-            for name in path.strip_prefix("/c/keys/").unwrap().split('/') {
-                match ZnodeLayout::parse_child(&directory, name).unwrap() {
-                    DirectoryChild::Directory(next) => directory = next,
-                    DirectoryChild::Key(key) => found = Some(key),
-                }
-            }
-            prop_assert_eq!(found, Some(key));
+            prop_assert_eq!(layout.key_of_path(&layout.directory_path(&key)), None);
+            prop_assert_eq!(layout.key_of_path(&format!("{path}/child")), None);
+            prop_assert_eq!(layout.key_of_path(&path), Some(key));
         }
     }
 }

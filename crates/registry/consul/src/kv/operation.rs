@@ -1,5 +1,6 @@
 //! The operations that clients perform on keys, in Consul's terms.
 
+use crate::kv::restore::RestoreStep;
 use bytes::Bytes;
 use std::time::Duration;
 use thiserror::Error;
@@ -80,6 +81,8 @@ pub enum Operation {
         /// Whether the key is deleted with the session.
         deletes: bool,
     },
+    /// Restores some keys of a snapshot.
+    Restore(RestoreStep),
 }
 
 impl Operation {
@@ -91,7 +94,8 @@ impl Operation {
             | Operation::Unlock { .. }
             | Operation::Delete { .. }
             | Operation::DeleteAll { .. }
-            | Operation::Free { .. } => true,
+            | Operation::Free { .. }
+            | Operation::Restore(_) => true,
             Operation::Get(_)
             | Operation::List(_)
             | Operation::Names(_)
@@ -135,4 +139,10 @@ pub enum OperationError {
     /// The operation is invalid.
     #[error("{0}")]
     Invalid(String),
+    /// A restore has written only some of the keys that the operation lists.
+    #[error(
+        "these keys are only partly restored from a snapshot: wait for the restore, or run it \
+         again if it has failed"
+    )]
+    HalfRestored,
 }

@@ -115,6 +115,14 @@ fn with_last_change((path, state): (String, Option<ZnodeVersion>)) -> (String, O
     (path, state.map(|state| state.modified))
 }
 
+impl TxnOutcome {
+    /// Whether an operation has failed because of an unfinished restore.
+    #[must_use]
+    pub fn is_half_restored(&self) -> bool {
+        self.failures.iter().any(|(_, error)| *error == OperationError::HalfRestored)
+    }
+}
+
 impl TxnPlan {
     /// The outcome, given the zxid of the transaction that applied the writes.
     #[must_use]

@@ -2,6 +2,7 @@
 
 mod interleaving;
 mod meaning;
+mod restore;
 mod tree;
 
 use crate::kv::{

@@ -94,6 +94,8 @@ pub(crate) static ROUTES: &[Route] = &[
     any_method(Exact("/v1/quorate/services"), Agent(AgentEndpoint::ServiceSummary)),
     any_method(Prefix("/v1/quorate/why/"), Agent(AgentEndpoint::ExplainService)),
     any_method(Exact(IMPORT_PATH), Agent(AgentEndpoint::Import)),
+    get(Exact(SNAPSHOT_PATH), Agent(AgentEndpoint::Snapshot)),
+    put(Exact(SNAPSHOT_PATH), Agent(AgentEndpoint::Snapshot)),
     // Some clients probe the root path to see whether the agent is up.
     any_method(Exact("/"), Greeting),
     // The rest of Consul's API. These rows also apply if the host does not serve a route above, as
@@ -128,7 +130,6 @@ pub(crate) static ROUTES: &[Route] = &[
     unsupported("/v1/namespace", MissingFeature::Tenancy),
     unsupported("/v1/namespaces", MissingFeature::Tenancy),
     unsupported("/v1/partition", MissingFeature::Tenancy),
-    unsupported("/v1/snapshot", MissingFeature::Snapshots),
     unsupported("/v1/operator", MissingFeature::RaftOperations),
     unsupported("/v1/agent/monitor", MissingFeature::AgentInternals),
     unsupported("/v1/agent/host", MissingFeature::AgentInternals),
@@ -140,6 +141,8 @@ pub(crate) static ROUTES: &[Route] = &[
 pub const KEYRING_PATH: &str = "/v1/operator/keyring";
 /// The endpoint that takes an [`ImportBatch`](crate::ImportBatch).
 pub const IMPORT_PATH: &str = "/v1/quorate/import";
+/// The endpoint of a [`SnapshotRequest`](crate::SnapshotRequest).
+pub const SNAPSHOT_PATH: &str = "/v1/snapshot";
 
 const fn get(path: PathPattern, handler: Handler) -> Route {
     Route { method: Some("GET"), path, handler }

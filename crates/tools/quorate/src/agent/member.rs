@@ -5,21 +5,29 @@ use super::flags::AgentFlags;
 use crate::config_sources;
 use crate::serve::{StopReason, wait_for_stop};
 use agent::config::AgentConfigSources;
-use agent::{AgentOptions, MemberFailure, MemberRunner, RunningMember, ServerStatusReader};
+use agent::{
+    AgentOptions, ExportedBackup, MemberBackups, MemberFailure, MemberRunner, RunningMember,
+    ServerStatusReader,
+};
+use base::Zxid;
 use config::ConfigSources;
 use ensemble_status::{MemberStatusSource, StatusPorts};
 use member_status::{MemberStatus, ServerDataSource};
-use server::Server;
+use server::{Server, ServerHandle};
+use std::fs::File;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
+use wire::NodeRecord;
 
 #[derive(Debug)]
 pub(super) struct InProcessRunner;
 
 struct InProcessMember(Server);
+
+struct InProcessBackups(ServerHandle);
 
 impl MemberRunner for InProcessRunner {
     fn start(&self, config: &Path) -> Result<Box<dyn RunningMember>, String> {
@@ -53,6 +61,10 @@ impl RunningMember for InProcessMember {
         Some(self.0.handle().server_view()?.member_status())
     }
 
+    fn backups(&self) -> Arc<dyn MemberBackups> {
+        Arc::new(InProcessBackups(self.0.handle()))
+    }
+
     fn failure(&self) -> Option<MemberFailure> {
         match pin!(wait_for_stop(&self.0)).poll(&mut Context::from_waker(Waker::noop())) {
             Poll::Pending => None,
@@ -69,6 +81,33 @@ impl RunningMember for InProcessMember {
 impl std::fmt::Debug for InProcessMember {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("InProcessMember")
+    }
+}
+
+impl MemberBackups for InProcessBackups {
+    fn export(&self) -> Result<ExportedBackup, String> {
+        let exported = self.0.export_exact_state()?;
+        Ok(ExportedBackup { file: exported.file, zxid: exported.zxid.0.cast_unsigned() })
+    }
+
+    fn read(
+        &self,
+        backup: &File,
+        zxid: Option<u64>,
+        visit: &mut dyn FnMut(&NodeRecord<'_>),
+    ) -> Result<(), String> {
+        let zxid = zxid.map(|zxid| Zxid(zxid.cast_signed()));
+        commands::backup::read_znodes(backup, zxid, visit).map_err(|error| format!("{error:#}"))
+    }
+
+    fn has_room(&self, znodes: i64, bytes: i64) -> bool {
+        self.0.has_room_in_tree(znodes, bytes)
+    }
+}
+
+impl std::fmt::Debug for InProcessBackups {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("InProcessBackups")
     }
 }
 

@@ -11,6 +11,7 @@ mod moves;
 mod renames;
 mod safe_defaults;
 mod servers;
+mod snapshots;
 mod startup;
 mod stored_acls;
 mod stores;

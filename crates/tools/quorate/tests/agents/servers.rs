@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use test_env::free_port;
 
 pub(super) const KEY: &str = "encrypt = \"AAECAwQFBgcICQoLDA0ODw==\"\n";
-const DENY: &str = "acl { enabled = true, default_policy = \"deny\" }\n";
-const ROOT: &str = "acl { tokens { initial_management = \"root\" } }\n";
+pub(super) const DENY: &str = "acl { enabled = true, default_policy = \"deny\" }\n";
+pub(super) const ROOT: &str = "acl { tokens { initial_management = \"root\" } }\n";
 const TLS: &str = r#"tls { defaults { ca_file = "ca.pem", cert_file = "own.pem", key_file = "own.key"
     verify_incoming = true, verify_outgoing = true } internal_rpc { verify_server_hostname = true } }
 "#;

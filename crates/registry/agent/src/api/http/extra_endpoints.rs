@@ -23,6 +23,7 @@ impl HttpApi {
         match endpoint {
             AgentEndpoint::Keyring => self.handle_keyring(request).await,
             AgentEndpoint::Import => self.handle_import(request).await,
+            AgentEndpoint::Snapshot => Err(super::snapshot_endpoint::not_forwarded_response()),
             AgentEndpoint::Metrics => self.handle_metrics(request),
             AgentEndpoint::Notes => self.handle_notes(request).await,
             AgentEndpoint::ServiceSummary => self.summarize_services(request),

@@ -4,7 +4,7 @@ use super::HttpApi;
 use crate::config::HttpApiConfig;
 use axum::body::Body;
 use axum::extract::State;
-use axum::http::{HeaderName, StatusCode};
+use axum::http::{HeaderName, StatusCode, header};
 use axum::response::{IntoResponse, Redirect, Response};
 use axum::{Extension, Router};
 use consul::{ApiRequest, ApiResponse};
@@ -65,11 +65,18 @@ async fn serve_request(
     // buffers use a lot of memory when thousands of clients are waiting.
     drop(parts);
     let config = http_api.config();
+    let mut archive = None;
     let api_response = match http_api
         .blocked_endpoint_error(method.as_str(), &target)
         .or_else(|| write_restriction_error(&config, method.as_str(), peer.address.ip()))
     {
         Some(why) => ApiResponse::text(403, why),
+        None if let Some(mut request) = snapshot_request(method.as_str(), &target) => {
+            request.token = token.as_deref();
+            let response = Box::pin(http_api.handle_snapshot(&request, body)).await;
+            archive = response.archive;
+            response.head
+        }
         None => match web::read_or_discard_body(body, BODY_MAX, SILENCE_MAX).await {
             Ok(body) => {
                 http_api.handle_request(method.as_str(), &target, token.as_deref(), &body).await
@@ -79,6 +86,11 @@ async fn serve_request(
         },
     };
     let mut response = Response::new(Body::from(api_response.body.clone()));
+    if let Some((body, length)) = archive {
+        *response.body_mut() = body;
+        // With it, a client notices if the archive ends early.
+        response.headers_mut().insert(header::CONTENT_LENGTH, length.into());
+    }
     *response.status_mut() =
         StatusCode::from_u16(api_response.status).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     for (name, value) in response_headers(&config, &api_response) {
@@ -87,6 +99,16 @@ async fn serve_request(
         }
     }
     response
+}
+
+/// The request without its body, if it is for `/v1/snapshot`.
+fn snapshot_request<'a>(method: &'a str, target: &'a str) -> Option<Box<ApiRequest<'a>>> {
+    // Other requests are not parsed twice.
+    if !target.starts_with(consul::SNAPSHOT_PATH) {
+        return None;
+    }
+    let request = ApiRequest::new(method, target, b"").ok()?;
+    (request.path == consul::SNAPSHOT_PATH).then(|| Box::new(request))
 }
 
 /// The error message, in Consul's wording, if `allow_write_http_from` forbids a request.
@@ -123,7 +145,7 @@ fn response_headers<'a>(
 /// The maximum size of a request body, in bytes. It fits the largest valid service definition.
 const BODY_MAX: usize = 1 << 20;
 /// How long a client may stall while it sends a request body.
-const SILENCE_MAX: Duration = Duration::from_secs(30);
+pub(super) const SILENCE_MAX: Duration = Duration::from_secs(30);
 
 #[cfg(test)]
 mod tests {

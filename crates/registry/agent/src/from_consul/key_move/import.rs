@@ -3,6 +3,7 @@
 use super::export::{ConsulExport, with_query};
 use super::external::write_registrations;
 use crate::from_consul::acl_import::{AclImportReport, SendRequest};
+use consul::kv::ZnodeLayout;
 use consul::{ConsulKey, IMPORT_PATH, ImportBatch};
 use web::http::Method;
 
@@ -58,9 +59,7 @@ fn send_keys(agent: SendRequest<'_>, keys: Vec<ConsulKey>) -> Result<(), String>
     let mut batch = ImportBatch::default();
     let mut batch_bytes = 0;
     for key in keys {
-        // Writing a key also writes each directory above it.
-        let depth = 1 + key.key.matches('/').count();
-        let bytes = depth * (3 * key.key.len() + 100) + key.value.as_ref().map_or(0, String::len);
+        let bytes = ZnodeLayout::write_size(&key.key, key.value.as_ref().map_or(0, String::len));
         if batch.keys.len() == BATCH_MAX || batch_bytes + bytes > BATCH_MAX_BYTES {
             send_batch(agent, &std::mem::take(&mut batch))?;
             batch_bytes = 0;

@@ -105,7 +105,7 @@ impl EnsembleClient {
     }
 
     /// Returns the zxid of the write, or `None` if another agent has written since `head`.
-    async fn commit_acl_plan(
+    pub(super) async fn commit_acl_plan(
         &self,
         client: &Client,
         plan: &AclWritePlan,

@@ -1,6 +1,7 @@
 //! Errors of requests to the ensemble, worded as Consul's clients expect them.
 
 use consul::ApiResponse;
+use consul::kv::OperationError;
 use quorate_client::Error;
 use wire::ErrorCode;
 
@@ -26,6 +27,8 @@ pub(crate) enum EnsembleError {
     NoMemory,
     #[error("a transaction of {0} bytes is too large: it writes more than 1 MiB")]
     TooLarge(usize),
+    #[error("{}", OperationError::HalfRestored)]
+    HalfRestored,
     /// A check that a session depends on is missing or critical.
     #[error("{0}")]
     Check(String),
@@ -74,6 +77,7 @@ impl EnsembleError {
             }
             EnsembleError::Busy
             | EnsembleError::NoMemory
+            | EnsembleError::HalfRestored
             | EnsembleError::Check(_)
             | EnsembleError::OtherStore(_)
             | EnsembleError::OpenZnodes

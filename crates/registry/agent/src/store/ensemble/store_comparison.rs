@@ -67,6 +67,11 @@ impl EnsembleClient {
     }
 }
 
+/// The id of a store, from the creation of its [`ZnodeLayout::lock_records_root`].
+pub(crate) fn store_id(ctime: i64, czxid: i64) -> String {
+    format!("{ctime:x}-{czxid:x}")
+}
+
 fn is_for_session(verdict: Option<&StoreVerdict>, session: i64) -> bool {
     verdict.is_some_and(|verdict| verdict.session == session)
 }
@@ -150,7 +155,7 @@ impl StoreComparison {
         // Unlike most znodes of the layout, this one is never written.
         let path = self.ensemble.0.layout.lock_records_root();
         let (stat, deletion) = client.exists_watched(&path).await?;
-        let id = stat.map(|stat| format!("{:x}-{:x}", stat.ctime, stat.czxid));
+        let id = stat.map(|stat| store_id(stat.ctime, stat.czxid));
         let session = client.identity().session_id;
         if self.session != session || self.claim.id != id {
             self.suspend();
