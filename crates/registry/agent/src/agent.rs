@@ -9,6 +9,7 @@ use crate::bridges;
 use crate::bridges::zookeeper_runner;
 use crate::config::options::AgentOptions;
 use crate::config::settings::ReloadableSettings;
+use crate::connection_limits::ConnectionLimits;
 use crate::from_consul::key_move::ConsulKeyProxy;
 use crate::host::GossipHost;
 use crate::host::dispatcher::PeerRequestDispatcher;
@@ -17,7 +18,6 @@ use crate::servers::{MemberFailure, ServerAcceptor, ServerEndpoint};
 use crate::store::cluster_view;
 use crate::store::{self, KeyStore};
 use registry::model::{RecordKey, RecordValue};
-use rustix::process::{Resource, getrlimit};
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::num::NonZero;
@@ -100,8 +100,8 @@ impl Agent {
         if let KeyStore::Embedded(member) = &store {
             let acceptor = ServerAcceptor::new(&options).map_err(StartError::Invalid)?;
             let (api, member) = (http_api.clone(), member.clone());
-            let server =
-                ServerEndpoint::new(acceptor, &options.datacenter, api, member, connections_max());
+            let limit = connection_limits(&options).from_agents;
+            let server = ServerEndpoint::new(acceptor, &options.datacenter, api, member, limit);
             lan_host.attach_server(server);
         }
         store.refresh_saved_acls(&lan_host).await;
@@ -154,7 +154,7 @@ impl Agent {
                 address: address.ip().to_string(),
                 port: address.port(),
                 idle_max: IDLE_MAX,
-                connections_max: connections_max(),
+                connections_max: connection_limits(options).per_http_port,
                 tls_mode: mode.clone(),
                 access: access.clone(),
             };
@@ -283,22 +283,12 @@ fn migrate_external_records(host: &GossipHost) {
     });
 }
 
-/// The limit on HTTP connections: the file descriptor limit minus the agent's own needs, and at
-/// most [`CONNECTIONS_MAX`].
-fn connections_max() -> usize {
-    let files = getrlimit(Resource::Nofile).current.and_then(|files| usize::try_from(files).ok());
-    let left = files.unwrap_or(usize::MAX).saturating_sub(OWN_FILES);
-    CONNECTIONS_MAX.min(left).max(1)
+fn connection_limits(options: &AgentOptions) -> ConnectionLimits {
+    ConnectionLimits::of_process(options.http.len() + options.https.len())
 }
 
-/// File descriptors reserved for gossip, health checks, DNS and files. Each of these uses has its
-/// own limit.
-const OWN_FILES: usize = 768;
 /// Every HTTP thread briefly locks the registry, so more threads would gain nothing.
 const HTTP_THREADS_MAX: usize = 4;
 /// The idle timeout of HTTP connections. It exceeds the longest blocking query, which is ten
 /// minutes plus up to a sixteenth of that as jitter.
 const IDLE_MAX: Duration = Duration::from_secs(700);
-/// The upper limit on HTTP connections. Most of them stay open for a blocking query, and each costs
-/// memory.
-const CONNECTIONS_MAX: usize = 25_000;

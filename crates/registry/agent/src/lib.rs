@@ -27,6 +27,7 @@ mod agent;
 mod api;
 pub mod bridges;
 pub mod config;
+mod connection_limits;
 mod from_consul;
 mod host;
 mod servers;

@@ -8,7 +8,7 @@
 //! |---|---|
 //! | `connection`, `requests` | what agents send to a server's gossip port, and how |
 //! | `forwarder` | the side of an agent that is no server |
-//! | `endpoint` | the side of the server |
+//! | `endpoint`, `admission` | the side of the server, and what it refuses when it is full |
 //! | `member`, `founding`, `files` | starts the member, and founds or joins the ensemble |
 //! | `renaming` | decides which server runs which member |
 //! | `known_agents` | finds the other agents after a change of address |
@@ -22,6 +22,7 @@
 //! - A new name or address costs a server neither its data nor its vote.
 //! - Silence removes no voter. Only `leave`, `force-leave` and `remove-peer` do.
 
+mod admission;
 mod connection;
 mod endpoint;
 mod files;

@@ -122,6 +122,13 @@ impl<'a> ApiRequest<'a> {
             || self.path == crate::SNAPSHOT_PATH
     }
 
+    /// Whether the request may wait for a change after an index.
+    #[must_use]
+    pub fn is_blocking_query(&self) -> bool {
+        let index = self.parameter("index").and_then(|index| index.parse::<u64>().ok());
+        index.is_some_and(|index| index > 0)
+    }
+
     /// Shortens the `wait` of a blocking query, so that it ends within `limit` despite its jitter.
     pub fn limit_wait(&mut self, limit: Duration) {
         let limit = limit * 16 / 17;

@@ -13,6 +13,7 @@ use consul::kv::SessionRecord;
 use consul::{ApiRequest, ApiResponse, QuorumEndpoint};
 use serde::Serialize;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::net::TcpStream;
@@ -30,6 +31,7 @@ struct ServerEndpointInner {
     ensemble: EnsembleClient,
     member: EmbeddedMember,
     connections: Arc<Semaphore>,
+    connections_max: usize,
     last_refusal_logged: Mutex<Option<Instant>>,
 }
 
@@ -48,6 +50,7 @@ impl ServerEndpoint {
             ensemble: member.ensemble().clone(),
             member,
             connections: Arc::new(Semaphore::new(connections_max)),
+            connections_max,
             last_refusal_logged: Mutex::default(),
         }))
     }
@@ -62,14 +65,14 @@ impl ServerEndpoint {
             let accepted = timeout(IO_TIMEOUT, endpoint.0.acceptor.accept(socket, transport)).await;
             match accepted.map_err(io::Error::from).flatten() {
                 // The agent connects again after an error.
-                Ok((connection, caller)) => drop(endpoint.serve(connection, &caller).await),
+                Ok((connection, caller)) => drop(endpoint.serve(connection, &caller, remote).await),
                 Err(error) => endpoint.log_refusal(remote, &error),
             }
             drop(seat);
         });
     }
 
-    fn log_refusal(&self, remote: Option<std::net::SocketAddr>, error: &io::Error) {
+    fn log_refusal(&self, remote: Option<SocketAddr>, error: &io::Error) {
         let mut last = self.0.last_refusal_logged.lock().unwrap_or_else(PoisonError::into_inner);
         if last.is_none_or(|at| at.elapsed() > REFUSAL_LOG_INTERVAL) {
             *last = Some(Instant::now());
@@ -77,10 +80,20 @@ impl ServerEndpoint {
         }
     }
 
-    async fn serve(&self, mut connection: ServerConnection, caller: &Caller) -> io::Result<()> {
+    async fn serve(
+        &self,
+        mut connection: ServerConnection,
+        caller: &Caller,
+        remote: Option<SocketAddr>,
+    ) -> io::Result<()> {
         loop {
             let request: ServerRequest =
                 timeout(2 * IDLE_MAX, connection.receive(REQUEST_MAX_BYTES)).await??;
+            if let Err(why) = self.require_room(&request) {
+                self.log_refusal(remote, &io::Error::other(format!("{}: {why}", caller.name)));
+                return timeout(IO_TIMEOUT, connection.respond(&full_response(caller, why)))
+                    .await?;
+            }
             if let ServerRequest::Snapshot(request) = &request {
                 return Box::pin(self.serve_snapshot(connection, request)).await;
             }
@@ -90,6 +103,18 @@ impl ServerEndpoint {
             };
             timeout(SEND_MAX, connection.respond(&response)).await??;
         }
+    }
+
+    fn require_room(&self, request: &ServerRequest) -> Result<(), String> {
+        let max = self.0.connections_max;
+        let open = max - self.0.connections.available_permits();
+        if request.priority().is_admitted(open, max) {
+            return Ok(());
+        }
+        Err(format!(
+            "{open} of its {max} connections for agents are in use: send fewer blocking queries, \
+             or raise the servers' limit on open files"
+        ))
     }
 
     async fn handle(&self, request: &ServerRequest, caller: &Caller) -> ServerResponse {
@@ -199,6 +224,14 @@ impl ServerRequest {
             | ServerRequest::EndSession(_)
             | ServerRequest::EndAllSessions => Needs::ChosenStore,
         }
+    }
+}
+
+fn full_response(caller: &Caller, why: String) -> ServerResponse {
+    match caller.data_id {
+        Some(_) => ServerResponse::Full(why),
+        // An agent of release 1.2 cannot decode `Full`.
+        None => ServerResponse::Unavailable(why),
     }
 }
 

@@ -9,6 +9,7 @@ mod snapshots;
 
 pub(crate) use snapshots::ForwardedSnapshot;
 
+use super::admission::RequestPriority;
 use super::connection::{ServerConnection, ServerDialer};
 use super::requests::{ServerRequest, ServerResponse};
 use crate::config::options::AgentOptions;
@@ -35,6 +36,8 @@ struct ForwarderInner {
     host: GossipHost,
     cluster: ClusterWatch,
     dialer: ServerDialer,
+    /// Has connections of its own, so that clients' queries never take that of the heartbeats.
+    essential_dialer: ServerDialer,
     datacenter: String,
     is_active: AtomicBool,
     rotation: Mutex<ServerRotation>,
@@ -52,6 +55,8 @@ enum ForwardError {
     Unreachable(String),
     #[error("No cluster leader: {0}")]
     NoQuorum(String),
+    #[error("Too many requests: {0}")]
+    Full(String),
     /// The request may have been executed.
     #[error("{0}")]
     Failed(String),
@@ -67,10 +72,12 @@ impl Forwarder {
         let has_seen_servers = host.data_dir().is_some_and(|dir| dir.has_seen_servers());
         let position = random_seeded_rng().below(u64::from(u16::MAX)) as usize;
         let dialer = ServerDialer::new(options).with_data_id(host.data_id());
+        let essential_dialer = ServerDialer::new(options).with_data_id(host.data_id());
         let forwarder = Forwarder(Arc::new(ForwarderInner {
             host,
             cluster,
             dialer,
+            essential_dialer,
             datacenter: options.datacenter.clone(),
             is_active: AtomicBool::new(false),
             rotation: Mutex::new(ServerRotation::new(position)),
@@ -119,8 +126,7 @@ impl Forwarder {
 
     /// Has a server handle a client's request.
     pub(crate) async fn forward(&self, request: &ApiRequest<'_>) -> ApiResponse {
-        let is_blocking = request.parameter("index").is_some();
-        let within = if is_blocking { BLOCKING_QUERY_MAX } else { REQUEST_MAX };
+        let within = if request.is_blocking_query() { BLOCKING_QUERY_MAX } else { REQUEST_MAX };
         let forwarded = ForwardedHttpRequest::new(request, &self.0.host.acl());
         match self.call(&ServerRequest::Http(forwarded), within).await {
             Err(ForwardError::NoQuorum(_))
@@ -159,7 +165,7 @@ impl Forwarder {
         let mut failure = ForwardError::no_server();
         for position in self.server_order(&view) {
             let server = &view.servers[position];
-            let connection = match self.0.dialer.connect(server.address).await {
+            let connection = match self.dialer(request).connect(server.address).await {
                 Ok(connection) => connection,
                 Err(error) => {
                     failure = failure.or_unreachable(server, &error);
@@ -174,6 +180,9 @@ impl Forwarder {
                 }
                 Ok(ServerResponse::Unavailable(why)) => {
                     failure = ForwardError::NoQuorum(format!("the server {}: {why}", server.name));
+                }
+                Ok(ServerResponse::Full(why)) => {
+                    failure = ForwardError::Full(format!("the server {}: {why}", server.name));
                 }
                 Ok(ServerResponse::Failed(why)) => return Err(ForwardError::Failed(why)),
                 Err(error) if may_repeat => failure = failure.or_unreachable(server, &error),
@@ -226,8 +235,17 @@ impl Forwarder {
             let body = connection.receive_long_body(*long_body_bytes).await?;
             *long_body = reservation.finish(body.into());
         }
-        self.0.dialer.release(server.address, connection);
+        if !matches!(response, ServerResponse::Full(_)) {
+            self.dialer(request).release(server.address, connection);
+        }
         Ok(response)
+    }
+
+    fn dialer(&self, request: &ServerRequest) -> &ServerDialer {
+        match request.priority() {
+            RequestPriority::Essential => &self.0.essential_dialer,
+            RequestPriority::Ordinary | RequestPriority::BlockingQuery => &self.0.dialer,
+        }
     }
 
     /// Completes when gossip gives up on a server that it has counted as alive. A dead host closes no
@@ -257,7 +275,7 @@ impl ForwardError {
     /// A server that has responded says more than one that has not.
     fn or_unreachable(self, server: &KnownServer, error: &io::Error) -> ForwardError {
         match self {
-            ForwardError::NoQuorum(_) | ForwardError::Failed(_) => self,
+            ForwardError::NoQuorum(_) | ForwardError::Full(_) | ForwardError::Failed(_) => self,
             ForwardError::Unreachable(_) => {
                 ForwardError::Unreachable(format!("the server {}: {error}", server.name))
             }

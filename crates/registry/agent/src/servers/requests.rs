@@ -84,6 +84,9 @@ pub(super) enum ServerResponse {
         #[cbor(skip)]
         long_body: Bytes,
     },
+    /// The server has no room for the request, and closes the connection. The agent may ask another.
+    #[n(4)]
+    Full(#[n(0)] String),
 }
 
 /// What a server says about itself.
@@ -147,7 +150,9 @@ impl ServerResponse {
             ServerResponse::Done(bytes) => {
                 serde_json::from_slice(&bytes).map_err(|error| format!("{MALFORMED}: {error}"))
             }
-            ServerResponse::Unavailable(why) | ServerResponse::Failed(why) => Err(why),
+            ServerResponse::Unavailable(why)
+            | ServerResponse::Failed(why)
+            | ServerResponse::Full(why) => Err(why),
             ServerResponse::Http { .. } => Err(MALFORMED.to_owned()),
         }
     }

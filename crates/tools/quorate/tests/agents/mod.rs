@@ -5,6 +5,7 @@ mod cluster_access;
 mod configuration;
 mod dev;
 mod failures;
+mod full_server;
 #[cfg(target_os = "linux")]
 mod memory;
 mod moves;
@@ -118,15 +119,17 @@ impl Agent {
 
     /// Sends a request with these header lines, and returns the whole response.
     fn send(&self, line: &str, headers: &str, body: &str) -> String {
+        read_response(self.begin_request(line, headers, body))
+    }
+
+    fn begin_request(&self, line: &str, headers: &str, body: &str) -> TcpStream {
         let mut stream = TcpStream::connect(("127.0.0.1", self.http)).unwrap();
         let head = format!(
             "{line} HTTP/1.1\r\n{headers}Connection: close\r\nContent-Length: {}",
             body.len()
         );
         stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).unwrap();
-        let mut response = String::new();
-        stream.read_to_string(&mut response).unwrap();
-        response
+        stream
     }
 
     fn get(&self, path: &str) -> String {
@@ -190,6 +193,20 @@ impl Drop for Agent {
             self.stop(Signal::KILL);
         }
     }
+}
+
+fn read_response(mut stream: TcpStream) -> String {
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response
+}
+
+/// The value of a header that the response must have.
+#[track_caller]
+fn header<'r>(response: &'r str, name: &str) -> &'r str {
+    let mut headers = response.lines().filter_map(|line| line.split_once(": "));
+    let found = headers.find(|(other, _)| other.eq_ignore_ascii_case(name));
+    found.unwrap_or_else(|| panic!("no {name} in {response}")).1
 }
 
 /// Waits until `problem` returns `None`.
