@@ -54,7 +54,7 @@ pub(crate) const LAYERS: &[(&str, &str)] = &[
     ("probes", "base tls web registry health"),
     ("agent-core", "base swim registry health consul"),
     ("agent", "base keyring tls web quorate-client console swim registry health consul \
-        dns probes agent-core sockets znode-acls wire member-status text-files"),
+        dns probes agent-core sockets znode-acls wire member-status metrics text-files"),
     ("atomic-commit", "base"),
     ("quorate-tx", "base tls quorate-client znode-acls atomic-commit tx-layout"),
     ("saga-core", "base tx-layout"),

@@ -50,4 +50,5 @@ pub use servers::{
     member_config_path,
 };
 pub use store::ensemble::check_ensemble_acls;
+pub use store::replica::{MemberReplica, ReplicaUnavailable};
 pub use web::percent_encode;

@@ -94,7 +94,7 @@ pub enum DownPolicy {
     ExtendCache,
     /// A token may do nothing.
     Deny,
-    /// A token may do everything but manage ACLs.
+    /// A token may do everything, except with ACLs, keys and sessions.
     Allow,
 }
 
@@ -226,6 +226,20 @@ impl TokenStore {
             return Ok(TokenPermissions::unrestricted());
         }
         self.resolve(&self.token_id(secret)).map_err(|rejection| rejection.to_response())
+    }
+
+    /// The same for keys and sessions. The down policy `allow` does not apply to them, or an outage
+    /// would show all keys to every token.
+    pub(crate) fn rules_for_stored_data(
+        &self,
+        secret: Option<&str>,
+    ) -> Result<&Arc<TokenPermissions>, ApiResponse> {
+        if self.down_policy == DownPolicy::Allow
+            && let Ok(FoundToken::Stored(stored, token)) = self.find_token(&self.token_id(secret))
+        {
+            return Ok(stored.permissions(token, self.allows_by_default));
+        }
+        self.rules_for_secret(secret)
     }
 
     /// Whether the files define a token that clients use, other than the one for this agent alone.

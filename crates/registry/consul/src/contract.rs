@@ -129,6 +129,13 @@ impl<'a> ApiRequest<'a> {
         index.is_some_and(|index| index > 0)
     }
 
+    /// Whether the request reads keys, and may accept them from a server without a quorum.
+    #[must_use]
+    pub fn is_stale_key_read(&self) -> bool {
+        let is_stale = self.has_parameter("stale") || self.has_parameter("max_stale");
+        is_stale && self.method == "GET" && self.path.starts_with("/v1/kv/")
+    }
+
     /// Shortens the `wait` of a blocking query, so that it ends within `limit` despite its jitter.
     pub fn limit_wait(&mut self, limit: Duration) {
         let limit = limit * 16 / 17;

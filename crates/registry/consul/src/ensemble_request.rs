@@ -35,8 +35,10 @@ pub struct EnsembleRequest {
     pub task: EnsembleAction,
     /// Set if the request is a blocking query.
     pub wait: Option<BlockingQueryParams>,
-    /// Whether the client accepts possibly stale data from a single server.
+    /// Whether the client accepts data of any age from a single server.
     pub is_stale: bool,
+    /// Set if it accepts such data only up to this age.
+    pub max_stale: Option<Duration>,
     /// What the request's token may do.
     pub rules: Arc<TokenPermissions>,
     format: ResponseFormat,
@@ -81,6 +83,31 @@ pub struct BlockingQueryParams {
     pub time: Duration,
 }
 
+/// How current the server is whose data a response has.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LeaderContact {
+    /// Whether the server has a leader.
+    pub is_known: bool,
+    /// The time since its last contact with one.
+    pub age: Duration,
+}
+
+impl LeaderContact {
+    /// The header that has [`is_known`](LeaderContact::is_known).
+    pub const KNOWN_HEADER: &str = "X-Consul-KnownLeader";
+    const AGE_HEADER: &str = "X-Consul-LastContact";
+
+    /// Puts this into a response, in place of what the response has said before.
+    #[must_use]
+    pub fn set_headers(self, mut response: ApiResponse) -> ApiResponse {
+        let headers = &mut response.headers;
+        headers.retain(|(name, _)| ![Self::KNOWN_HEADER, Self::AGE_HEADER].contains(name));
+        headers.push((Self::KNOWN_HEADER, self.is_known.to_string().into()));
+        headers.push((Self::AGE_HEADER, self.age.as_millis().to_string().into()));
+        response
+    }
+}
+
 /// The format of a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum ResponseFormat {
@@ -116,6 +143,12 @@ impl EnsembleRequest {
         Some(parse_routed_request(request, parser, found.name, agent_info, now))
     }
 
+    /// Whether the client accepts data of this age from a single server.
+    #[must_use]
+    pub fn accepts_age(&self, age: Duration) -> bool {
+        self.is_stale || self.max_stale.is_some_and(|max| age <= max)
+    }
+
     fn json_response<T: Serialize + ?Sized>(&self, status: u16, value: &T) -> ApiResponse {
         ApiResponse::json(status, to_json_bytes(value, self.is_pretty))
     }
@@ -148,7 +181,7 @@ fn parse_routed_request(
     let options =
         QueryOptions::parse(request, agent_info).map_err(|rejection| rejection.to_response())?;
     let (action, format) = parser(request, rest, agent_info)?;
-    let permissions = Arc::clone(agent_info.acl.rules_for_secret(request.token_secret())?);
+    let permissions = Arc::clone(agent_info.acl.rules_for_stored_data(request.token_secret())?);
     match &action {
         EnsembleAction::Operations(operations) => {
             authorize_operations(operations, &format, &permissions, agent_info)?;
@@ -161,12 +194,13 @@ fn parse_routed_request(
         | EnsembleAction::Sessions(_) => {}
     }
     let time = add_jitter(options.wait, now);
-    let is_stale = options.stale && request.method == "GET";
+    let is_read = request.method == "GET";
     let params = (options.index > 0).then_some(BlockingQueryParams { index: options.index, time });
     Ok(EnsembleRequest {
         task: action,
         wait: params,
-        is_stale,
+        is_stale: is_read && options.stale && options.max_stale.is_none(),
+        max_stale: options.max_stale.filter(|_| is_read),
         rules: permissions,
         format,
         is_pretty: options.pretty,
@@ -234,10 +268,8 @@ pub(crate) fn with_index_headers(mut response: ApiResponse, index: u64) -> ApiRe
     with_leader_headers(response)
 }
 
-fn with_leader_headers(mut response: ApiResponse) -> ApiResponse {
-    response.headers.push(("X-Consul-KnownLeader", Cow::Borrowed("true")));
-    response.headers.push(("X-Consul-LastContact", Cow::Borrowed("0")));
-    response
+fn with_leader_headers(response: ApiResponse) -> ApiResponse {
+    LeaderContact { is_known: true, age: Duration::ZERO }.set_headers(response)
 }
 
 /// The response to a request whose body exceeds the host's limit of `bytes_max`, or the lower limit

@@ -57,7 +57,8 @@ pub use cache::ResponseBodyCache;
 pub use contract::{ApiRequest, ApiResponse, ResponseOrWait, SideEffect, percent_decode};
 pub use ensemble_request::import::{ConsulKey, ConsulSession, ImportBatch};
 pub use ensemble_request::{
-    BlockingQueryParams, EnsembleAction, EnsembleRequest, SessionSelector, body_too_large_response,
+    BlockingQueryParams, EnsembleAction, EnsembleRequest, LeaderContact, SessionSelector,
+    body_too_large_response,
 };
 pub use external::datacenter_in_body;
 pub use filter::{Filter, FilterError};

@@ -37,6 +37,8 @@ pub(crate) struct QueryOptions<'r> {
     pub(crate) cached: bool,
     /// Whether the client accepts stale data.
     pub(crate) stale: bool,
+    /// Set if the client accepts stale data up to this age, with or without `stale`.
+    pub(crate) max_stale: Option<Duration>,
 }
 
 impl<'r> QueryOptions<'r> {
@@ -67,6 +69,7 @@ impl<'r> QueryOptions<'r> {
                 "pretty" => options.pretty = true,
                 "cached" => options.cached = true,
                 "stale" => options.stale = true,
+                "max_stale" if !value.is_empty() => options.max_stale = parse_max_stale(value)?,
                 "consistent" => is_consistent = true,
                 // Ignore the datacenter: these requests always refer to this agent, even if the
                 // client uses another datacenter for discovery.
@@ -83,7 +86,7 @@ impl<'r> QueryOptions<'r> {
                 _ => {}
             }
         }
-        if options.stale && is_consistent {
+        if (options.stale || options.max_stale.is_some()) && is_consistent {
             return Err(HttpRejection::bad_request(
                 "?stale and ?consistent are mutually exclusive",
             ));
@@ -146,6 +149,14 @@ fn parse_wait(value: &str) -> Result<Duration, HttpRejection> {
         go_duration::parse(value).ok_or_else(|| HttpRejection::bad_request("Invalid wait time"))?;
     let wait = Duration::from_nanos(u64::try_from(nanos).unwrap_or(0));
     Ok(if wait.is_zero() { DEFAULT_WAIT } else { wait.min(WAIT_MAX) })
+}
+
+/// As in Consul, a duration that is not positive has no effect.
+fn parse_max_stale(value: &str) -> Result<Option<Duration>, HttpRejection> {
+    let Some(nanos) = go_duration::parse(value) else {
+        return Err(HttpRejection::bad_request(format!("Invalid max_stale value {value:?}")));
+    };
+    Ok(u64::try_from(nanos).ok().filter(|nanos| *nanos > 0).map(Duration::from_nanos))
 }
 
 /// Parses a boolean parameter. A parameter without a value is true.

@@ -8,6 +8,7 @@ mod interfaces;
 mod member;
 mod migration;
 mod process;
+mod replica;
 
 pub(crate) use flags::wrap_consul_flags;
 pub(crate) use member::{find_member_config, server_status_ports};

@@ -15,6 +15,7 @@ mod connection;
 mod date;
 mod dump;
 mod environment;
+mod progress;
 mod response;
 mod server;
 mod status;
@@ -31,6 +32,7 @@ pub use connection::{ConnectionInfo, ConnectionSessionInfo, SocketInterest, java
 pub use date::java_date;
 pub use dump::{DumpResponse, DumpedSessions, ExpiryBuckets};
 pub use environment::{EnviResponse, java_arch};
+pub use progress::MemberProgress;
 pub use response::{NOT_SERVING, ServerDataSource, build_response};
 pub use server::{ServerMode, SrvrResponse, StatResponse};
 pub use status::{

@@ -4,4 +4,5 @@ pub(crate) mod client_actions;
 pub(crate) mod control;
 pub(crate) mod end_session;
 pub(crate) mod handle;
+mod replica;
 pub(crate) mod server_view;

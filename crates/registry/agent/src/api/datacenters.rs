@@ -156,6 +156,12 @@ impl ForwardedResponse {
         ForwardedResponse::new(response)
     }
 
+    /// Whether the response is from a server without a quorum.
+    pub(crate) fn lacks_leader(&self) -> bool {
+        let mut headers = self.headers.iter();
+        headers.any(|(name, value)| name == consul::LeaderContact::KNOWN_HEADER && value == "false")
+    }
+
     pub(crate) fn into_answer(self) -> ApiResponse {
         let headers = self.headers.into_iter().filter_map(|(name, value)| {
             let known = FORWARDED_HEADERS.into_iter().find(|known| *known == name)?;

@@ -6,6 +6,7 @@ mod key_import;
 mod port;
 mod server_endpoints;
 mod snapshot_endpoint;
+mod stale_reads;
 mod stored_endpoints;
 
 use crate::agent::ControlRequest;
@@ -248,7 +249,7 @@ impl HttpApi {
         }
         match destination {
             RequestDestination::Acls => self.answer_acl_request(request, within).await,
-            RequestDestination::Ensemble => self.answer_ensemble_request(request, within).await,
+            RequestDestination::Ensemble => self.answer_stored_request(request, within).await,
             RequestDestination::Registry | RequestDestination::Agent(..) => None,
         }
     }

@@ -170,6 +170,7 @@ impl ServerEndpoint {
             // As in Consul, a server lists the voters that it knows even without a leader.
             Some(QuorumEndpoint::Peers) => Needs::Nothing,
             Some(_) => Needs::Quorum,
+            None if self.0.http_api.member_for_stale_read(&request).is_some() => Needs::Nothing,
             None => Needs::ChosenStore,
         };
         if let Err(error) = self.require_ensemble(needs).await {

@@ -174,6 +174,8 @@ impl Forwarder {
             };
             let exchange = self.exchange(server, connection, request);
             match self.wait_for_server(server, within, exchange).await {
+                // The heartbeats may have found a server with a quorum, which stays preferred.
+                Ok(result) if result.lacks_leader() => return Ok(result),
                 Ok(result @ (ServerResponse::Done(_) | ServerResponse::Http { .. })) => {
                     self.lock_rotation().prefer(position);
                     return Ok(result);

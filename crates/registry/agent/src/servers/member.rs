@@ -13,6 +13,7 @@ use crate::host::GossipHost;
 use crate::host::start::StartError;
 use crate::store::cluster_view::{ClusterView, ClusterWatch, StoreRole};
 use crate::store::ensemble::EnsembleClient;
+use crate::store::replica::MemberReplica;
 use agent_core::{ENSEMBLE_TAG, MEMBER_ID_TAG, STORE_TAG};
 use member_status::MemberStatus;
 use quorate_client::Client;
@@ -51,6 +52,8 @@ pub trait RunningMember: Debug + Send {
     fn status(&self) -> Option<MemberStatus>;
     /// Its backups.
     fn backups(&self) -> Arc<dyn MemberBackups>;
+    /// Its own copy of the data.
+    fn replica(&self) -> Arc<dyn MemberReplica>;
     /// Why it must be stopped, if it must.
     fn failure(&self) -> Option<MemberFailure>;
     /// Stops it. This blocks.
@@ -164,6 +167,10 @@ impl EmbeddedMember {
 
     pub(super) fn backups(&self) -> Option<Arc<dyn MemberBackups>> {
         Some(self.lock_state().running.as_ref()?.backups())
+    }
+
+    pub(crate) fn replica(&self) -> Option<Arc<dyn MemberReplica>> {
+        Some(self.lock_state().running.as_ref()?.replica())
     }
 
     pub(super) fn member_id(&self) -> Option<i64> {

@@ -135,6 +135,10 @@ impl ServerResponse {
         ServerResponse::Http { response, long_body_bytes: long_body.len(), long_body }
     }
 
+    pub(super) fn lacks_leader(&self) -> bool {
+        matches!(self, ServerResponse::Http { response, .. } if response.lacks_leader())
+    }
+
     /// The response for a client, or an error in its place.
     pub(super) fn into_http(self) -> ApiResponse {
         let ServerResponse::Http { response, long_body, .. } = self else {

@@ -14,6 +14,7 @@ mod index_offset;
 mod janitor;
 mod keys_home;
 mod operations;
+mod replica_reads;
 mod response_memory;
 mod restore;
 mod session_keeper;
@@ -37,11 +38,11 @@ use agent_core::{ForwardedPresence, SessionExpiryTracker};
 use consul::kv::{IndexOffset, Operation, SessionRecord, ZnodeLayout};
 use consul::{ApiResponse, EnsembleAction, EnsembleRequest};
 use quorate_client::{Builder, Client, Error};
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use store_comparison::{StoreComparison, StoreVerdict};
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Notify, Semaphore, SemaphorePermit, watch};
 use znode_acls::ProtectedSubtree;
 
 /// An agent's connection to the ensemble.
@@ -82,6 +83,8 @@ struct EnsembleClientInner {
     forwarded_agents: Mutex<ForwardedPresence>,
     /// `None` until the agent has compared its store with the other agents'.
     store_verdict: watch::Sender<Option<StoreVerdict>>,
+    /// Whether the last verdict was to serve. Unlike the verdict, this outlasts an outage.
+    has_served_store: AtomicBool,
     /// Signals that a request waits for that comparison.
     needs_store_verdict: Notify,
     /// The last ZooKeeper session that was [prepared](EnsembleClient::prepare_session).
@@ -129,6 +132,7 @@ impl EnsembleClient {
             expects_consul_keys: keys_home::expects_consul_keys(options),
             forwarded_agents: Mutex::default(),
             store_verdict: watch::Sender::new(None),
+            has_served_store: AtomicBool::new(false),
             needs_store_verdict: Notify::new(),
             layout,
             subtree,
@@ -159,6 +163,7 @@ impl EnsembleClient {
     /// Connects to this server's member from now on, or says why it has none.
     pub(crate) fn set_member(&self, member: Result<Builder, String>) {
         *self.0.builder.lock().unwrap_or_else(PoisonError::into_inner) = member;
+        self.0.has_served_store.store(false, Ordering::SeqCst);
         let mut state = self.lock_connection();
         if let ConnectionState::Open(client) = &*state {
             let client = client.clone();
@@ -281,17 +286,21 @@ impl EnsembleClient {
         request: &EnsembleRequest,
         operations: &[Operation],
     ) -> Result<ApiResponse, EnsembleError> {
-        let is_large = |operation| matches!(operation, &Operation::List(_));
-        let _seat = match operations.iter().any(is_large) {
-            true => self.0.large_responses.acquire().await.ok(),
-            false => None,
-        };
+        let _permit = self.permit_for(operations).await;
         let (outcome, reservation) = self.execute_operations(operations, request.is_stale).await?;
         if outcome.is_half_restored() {
             return Err(EnsembleError::HalfRestored);
         }
         let request = request.clone();
         Ok(reservation.build_response(move || request.outcome_response(outcome)).await)
+    }
+
+    /// Waits for the turn of these operations, if their response may be large.
+    async fn permit_for(&self, operations: &[Operation]) -> Option<SemaphorePermit<'_>> {
+        if !operations.iter().any(|operation| matches!(operation, Operation::List(_))) {
+            return None;
+        }
+        self.0.large_responses.acquire().await.ok()
     }
 
     fn lock_connection(&self) -> std::sync::MutexGuard<'_, ConnectionState> {

@@ -116,6 +116,23 @@ fn blocking_query_parameters_are_parsed() {
     assert!(request.is_stale);
 }
 
+#[test]
+fn max_stale_limits_the_age_that_a_read_accepts() {
+    let accepted = |method, query| {
+        let request = read(method, &format!("/v1/kv/a?{query}"), "").unwrap();
+        [1, 3].map(|seconds| request.accepts_age(Duration::from_secs(seconds)))
+    };
+    assert_eq!(accepted("GET", "stale"), [true, true]);
+    assert_eq!(accepted("GET", "stale&max_stale=0s"), [true, true]);
+    assert_eq!(accepted("GET", "stale&max_stale=2s"), [true, false]);
+    assert_eq!(accepted("GET", "max_stale=2s"), [true, false]);
+    assert_eq!(accepted("GET", "max_stale=-2s"), [false, false]);
+    assert_eq!(accepted("PUT", "stale&max_stale=2s"), [false, false]);
+    let invalid = (400, "Invalid max_stale value \"x\"".to_owned());
+    assert_eq!(refused("GET", "/v1/kv/a?max_stale=x", ""), invalid);
+    assert_eq!(refused("GET", "/v1/kv/a?max_stale=2s&consistent", "").0, 400);
+}
+
 fn outcome(keys: &[&str]) -> TxnOutcome {
     let entry = |key: &&str| KeyValueEntry {
         key: (*key).to_owned(),

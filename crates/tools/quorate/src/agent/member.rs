@@ -2,11 +2,12 @@
 //! ensembles find it from the agent's files.
 
 use super::flags::AgentFlags;
+use super::replica::InProcessReplica;
 use crate::config_sources;
 use crate::serve::{StopReason, wait_for_stop};
 use agent::config::AgentConfigSources;
 use agent::{
-    AgentOptions, ExportedBackup, MemberBackups, MemberFailure, MemberRunner, RunningMember,
+    AgentOptions, ExportedBackup, MemberBackups, MemberFailure, MemberReplica, MemberRunner, RunningMember,
     ServerStatusReader,
 };
 use base::Zxid;
@@ -63,6 +64,10 @@ impl RunningMember for InProcessMember {
 
     fn backups(&self) -> Arc<dyn MemberBackups> {
         Arc::new(InProcessBackups(self.0.handle()))
+    }
+
+    fn replica(&self) -> Arc<dyn MemberReplica> {
+        Arc::new(InProcessReplica(self.0.handle()))
     }
 
     fn failure(&self) -> Option<MemberFailure> {

@@ -13,6 +13,7 @@ mod renames;
 mod safe_defaults;
 mod servers;
 mod snapshots;
+mod stale_reads;
 mod startup;
 mod stored_acls;
 mod stores;

@@ -46,7 +46,10 @@ impl MemberDriver {
             has_data: status.committed > Zxid::ZERO,
         };
         let relations = self.member.membership_status();
+        let log_end = self.member.log_view(1, |_| String::new()).unwrap_or_default();
         let details = MemberDetails {
+            last_heartbeat: self.member.last_heartbeat(),
+            last_logged: log_end.last().map_or(Zxid::ZERO, |entry| entry.at),
             server_lines: self.ensemble.as_ref().map(|it| it.committed.clone()),
             has_data: self.has_uncopied_history || status.committed > Zxid::ZERO,
             broken_udp_paths: self.member.broken_udp_paths(),

@@ -27,13 +27,17 @@ pub(crate) struct RoleStatus {
     pub(crate) details: MemberDetails,
 }
 
-/// What `quorate ensemble` needs besides the role.
+/// What `quorate ensemble` and an embedding program need besides the role.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct MemberDetails {
     /// The server lines that the member has last read or written.
     pub(crate) server_lines: Option<wire::quorum::Membership>,
     pub(crate) has_data: bool,
     pub(crate) broken_udp_paths: Vec<(base::NodeId, totem::replica::UdpPath)>,
+    /// See [`node::Member::last_heartbeat`].
+    pub(crate) last_heartbeat: Time,
+    /// The last entry of the log that Raft or Paxos has in memory; zero if there is none.
+    pub(crate) last_logged: Zxid,
 }
 
 impl RoleStatus {

@@ -115,7 +115,7 @@ impl HttpApi {
     }
 
     /// Parses a request, and authorizes it by the current ACLs.
-    fn parse_ensemble_request(
+    pub(super) fn parse_ensemble_request(
         &self,
         request: &ApiRequest<'_>,
     ) -> Option<Result<EnsembleRequest, ApiResponse>> {

@@ -200,6 +200,17 @@ impl EnsembleClient {
         Ok(())
     }
 
+    /// The znode that changes whenever the result of a read does.
+    pub(super) fn watched_path(&self, operation: &Operation) -> Option<String> {
+        if let Operation::Get(key) = operation {
+            Some(self.0.layout.key_path(key))
+        } else if let Operation::List(prefix) | Operation::Names(prefix) = operation {
+            Some(self.0.layout.directory_path(prefix))
+        } else {
+            None
+        }
+    }
+
     /// Blocks until the result of an operation has a higher index than the client's, or until the
     /// wait time expires.
     pub(super) async fn run_blocking_query(
@@ -207,13 +218,7 @@ impl EnsembleClient {
         operation: &Operation,
         params: BlockingQueryParams,
     ) -> Result<(), EnsembleError> {
-        let path = if let Operation::Get(key) = operation {
-            self.0.layout.key_path(key)
-        } else if let Operation::List(prefix) | Operation::Names(prefix) = operation {
-            self.0.layout.directory_path(prefix)
-        } else {
-            return Ok(());
-        };
+        let Some(path) = self.watched_path(operation) else { return Ok(()) };
         let until = Instant::now() + params.time;
         loop {
             let client = self.connected_client().await?;
@@ -244,10 +249,14 @@ async fn are_znodes_unchanged(
     let futures: Vec<_> = proof.iter().map(|(path, _)| client.exists(path)).collect();
     let mut holds = true;
     for (future, (_, modified)) in futures.into_iter().zip(proof) {
-        let fits = |stat: Stat| modified.is_none_or(|modified| modified == to_unsigned(stat.mzxid));
-        holds &= future.await?.is_some_and(fits);
+        holds &= is_unchanged(future.await?, *modified);
     }
     Ok(holds)
+}
+
+/// Whether a znode meets one of the [`TxnPlan::preconditions`].
+pub(super) fn is_unchanged(stat: Option<Stat>, modified: Option<u64>) -> bool {
+    stat.is_some_and(|stat| modified.is_none_or(|modified| modified == to_unsigned(stat.mzxid)))
 }
 
 /// The multi request for these writes, and its approximate size in bytes.
@@ -281,7 +290,7 @@ pub(super) fn result_zxid(result: &OpResult) -> Option<u64> {
     }
 }
 
-fn to_fetched_znode(data: Bytes, stat: &Stat) -> FetchedZnode {
+pub(super) fn to_fetched_znode(data: Bytes, stat: &Stat) -> FetchedZnode {
     FetchedZnode {
         data,
         version: stat.version,
@@ -303,7 +312,7 @@ const READS_MAX: usize = 4;
 /// The maximum number of reads in flight for one client request.
 pub(super) const PIPELINE_MAX: usize = 64;
 /// The maximum total size of the values in one response.
-const LIST_MAX_BYTES: usize = 64 << 20;
+pub(super) const LIST_MAX_BYTES: usize = 64 << 20;
 /// Servers accept only requests smaller than 1 MiB.
 const REQUEST_MAX_BYTES: usize = 1_000_000;
 /// The bytes that an operation needs besides its path and data: lengths, an ACL and flags.

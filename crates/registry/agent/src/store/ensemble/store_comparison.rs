@@ -17,6 +17,7 @@ use base::Time;
 use consul::kv::{SessionRecord, ZnodeLayout};
 use quorate_client::{Client, Error, Watch, if_there};
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use swim::{MemberLiveness, Swim};
 use tokio::task::spawn_blocking;
@@ -46,6 +47,11 @@ pub(super) struct StoreComparison {
 }
 
 impl EnsembleClient {
+    /// Whether this agent's ensemble had the keys of its datacenter when it last had a quorum.
+    pub(crate) fn has_served_store(&self) -> bool {
+        self.0.has_served_store.load(Ordering::SeqCst)
+    }
+
     /// Fails unless this agent's ensemble has the keys of its datacenter.
     pub(crate) async fn require_chosen_store(&self) -> Result<(), EnsembleError> {
         let session = self.connected_client().await?.identity().session_id;
@@ -160,6 +166,9 @@ impl StoreComparison {
         if self.session != session || self.claim.id != id {
             self.suspend();
         }
+        if self.claim.id != id {
+            self.ensemble.0.has_served_store.store(false, Ordering::SeqCst);
+        }
         if id.is_none() {
             return Err(Error::NoNode.into());
         }
@@ -234,6 +243,7 @@ impl StoreComparison {
     }
 
     fn publish(&self, refusal: Option<String>) {
+        self.ensemble.0.has_served_store.store(refusal.is_none(), Ordering::SeqCst);
         let verdict = StoreVerdict { session: self.session, refusal: refusal.clone() };
         let old = self.ensemble.0.store_verdict.send_replace(Some(verdict));
         match (old.and_then(|old| old.refusal), refusal) {
