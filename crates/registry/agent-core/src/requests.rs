@@ -90,6 +90,11 @@ impl AgentCore {
         (self.swim.members().map(|view| to_gossip_member(&view)).collect(), self.round_trips())
     }
 
+    /// Tells the agent what only its host knows of the output of `consul info`.
+    pub fn set_stats(&mut self, stats: consul::AgentStats) {
+        self.agent_info.stats = stats;
+    }
+
     /// Tells the agent the [`members`](AgentCore::members) of the WAN pool, and the names of the
     /// other datacenters.
     pub fn set_wan_members(

@@ -7,5 +7,6 @@ pub(crate) mod explain;
 pub(crate) mod http;
 pub(crate) mod notes_endpoint;
 pub(crate) mod recursors;
+pub(crate) mod server_metrics;
 pub(crate) mod telemetry;
 pub(crate) mod watches;

@@ -11,6 +11,7 @@
 //! | `endpoint`, `admission` | the side of the server, and what it refuses when it is full |
 //! | `member`, `founding`, `files` | starts the member, and founds or joins the ensemble |
 //! | `renaming` | decides which server runs which member |
+//! | `autopilot`, `quorum_health`, `stats` | the servers' health and progress, for Consul's tools |
 //! | `known_agents` | finds the other agents after a change of address |
 //! | `snapshots` | saves and restores Consul's snapshots |
 //! | `voters` | changes the members through the log, and reports them |
@@ -23,6 +24,7 @@
 //! - Silence removes no voter. Only `leave`, `force-leave` and `remove-peer` do.
 
 mod admission;
+mod autopilot;
 mod connection;
 mod endpoint;
 mod files;
@@ -30,9 +32,11 @@ mod forwarder;
 mod founding;
 mod known_agents;
 mod member;
+mod quorum_health;
 mod renaming;
 mod requests;
 mod snapshots;
+mod stats;
 mod status_reader;
 mod voters;
 

@@ -38,7 +38,12 @@ pub struct AgentInfo {
     pub coordinates: BTreeMap<String, Duration>,
     /// The index at which `coordinates` last changed.
     pub coordinates_index: u64,
+    /// What `consul info` shows beyond the fields above. The host sets it for each such request.
+    pub stats: AgentStats,
 }
+
+/// The values that `consul info` shows, by their section and their name.
+pub type AgentStats = BTreeMap<(&'static str, &'static str), String>;
 
 /// An agent in a gossip pool.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -50,7 +50,8 @@ fn decimal_to_nanos(number: &str, size: i64) -> Option<i64> {
 }
 
 /// Formats a duration, truncated to milliseconds.
-pub(crate) fn format(span: Duration) -> String {
+#[must_use]
+pub fn format(span: Duration) -> String {
     let (seconds, ms) = (span.as_secs(), span.subsec_millis());
     if seconds == 0 && ms > 0 {
         return format!("{ms}ms");

@@ -51,7 +51,7 @@ mod routes;
 mod snapshot;
 mod unsupported;
 
-pub use agent_info::{AgentInfo, GossipMember, SERVER_ROLE};
+pub use agent_info::{AgentInfo, AgentStats, GossipMember, SERVER_ROLE};
 pub use api::ApiContext;
 pub use cache::ResponseBodyCache;
 pub use contract::{ApiRequest, ApiResponse, ResponseOrWait, SideEffect, percent_decode};
@@ -62,7 +62,8 @@ pub use ensemble_request::{
 };
 pub use external::datacenter_in_body;
 pub use filter::{Filter, FilterError};
-pub use go_duration::parse_duration;
+pub use go_duration::{format as format_duration, parse_duration};
+pub use membership::reported_version;
 pub use options::no_path_to_dc_response;
 pub use routes::{
     AgentEndpoint, IMPORT_PATH, KEYRING_PATH, QuorumEndpoint, RequestDestination, SNAPSHOT_PATH,

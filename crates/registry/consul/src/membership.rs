@@ -2,7 +2,7 @@
 
 use crate::acl::{AccessLevel, ResourceKind};
 use crate::agent::{own_host_view, own_instances};
-use crate::agent_info::GossipMember;
+use crate::agent_info::{AgentInfo, GossipMember};
 use crate::api::{ApiContext, RoutedRequest};
 use crate::contract::{ResponseOrWait, SideEffect};
 use crate::registration::empty_ok_reply;
@@ -35,18 +35,47 @@ pub(crate) fn describe_self(
             "NodeID": agent_info.id,
             "Revision": "",
             "Server": member.is_some_and(GossipMember::is_server),
-            "Version": format!("{REPORTED_CONSUL_VERSION}+quorate.{}", agent_info.version),
+            "Version": reported_version(&agent_info.version),
             "BuildDate": "1970-01-01T00:00:00Z",
         },
         "DebugConfig": { "ACLsEnabled": agent_info.acl.is_enabled() },
         "Coord": null,
         "Member": member.map(|member| MemberJson::new(member, &agent_info.datacenter)),
-        "Stats": {
-            "agent": { "services": services.to_string(), "checks": checks.to_string() },
-            "serf_lan": { "members": agent_info.members.len().to_string() },
-        },
+        "Stats": stats_by_section(agent_info, services, checks),
         "Meta": meta,
     }))
+}
+
+/// What `consul info` prints. Its values must be strings.
+fn stats_by_section(
+    agent_info: &AgentInfo,
+    services: usize,
+    checks: usize,
+) -> BTreeMap<&'static str, BTreeMap<&'static str, String>> {
+    let members = &agent_info.members;
+    let count = |state| members.iter().filter(|member| member.presence == state).count();
+    let acl = if agent_info.acl.is_enabled() { "enabled" } else { "disabled" };
+    let own = [
+        (("agent", "services"), services.to_string()),
+        (("agent", "checks"), checks.to_string()),
+        (("build", "version"), REPORTED_CONSUL_VERSION.to_owned()),
+        (("consul", "acl"), acl.to_owned()),
+        (("consul", "known_datacenters"), (agent_info.other_datacenters.len() + 1).to_string()),
+        (("serf_lan", "members"), members.len().to_string()),
+        (("serf_lan", "failed"), count(MembershipState::Failed).to_string()),
+        (("serf_lan", "left"), count(MembershipState::Left).to_string()),
+    ];
+    let mut sections: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
+    for ((section, name), value) in own.into_iter().chain(agent_info.stats.clone()) {
+        sections.entry(section).or_default().insert(name, value);
+    }
+    sections
+}
+
+/// The version that Consul's clients see for this release of Quorate.
+#[must_use]
+pub fn reported_version(release: &str) -> String {
+    format!("{REPORTED_CONSUL_VERSION}+quorate.{release}")
 }
 
 /// Lists the known members of the LAN pool, or of the WAN pool with `?wan`.

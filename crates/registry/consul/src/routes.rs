@@ -64,6 +64,10 @@ pub enum QuorumEndpoint {
     Configuration,
     /// `consul operator raft remove-peer`.
     RemovePeer,
+    /// Whether all servers are in sync, and how many may fail.
+    AutopilotHealth,
+    /// `consul operator autopilot get-config`.
+    AutopilotConfiguration,
 }
 
 /// One row of the routing table.
@@ -125,6 +129,10 @@ impl ApiRequest<'_> {
             ("GET", "/v1/status/peers") => Some(QuorumEndpoint::Peers),
             ("GET", "/v1/operator/raft/configuration") => Some(QuorumEndpoint::Configuration),
             ("DELETE", "/v1/operator/raft/peer") => Some(QuorumEndpoint::RemovePeer),
+            ("GET", "/v1/operator/autopilot/health") => Some(QuorumEndpoint::AutopilotHealth),
+            ("GET", "/v1/operator/autopilot/configuration") => {
+                Some(QuorumEndpoint::AutopilotConfiguration)
+            }
             _ => None,
         }
     }

@@ -67,7 +67,8 @@ impl MissingFeature {
             }
             MissingFeature::RaftOperations => {
                 "this operation is not supported: agents with `--embedded-ensemble` list and \
-                 remove Raft peers, and `quorate ensemble status` shows their health"
+                 remove Raft peers, and show autopilot's health and configuration. Change that \
+                 configuration in the servers' files"
             }
             MissingFeature::AgentInternals => {
                 "use this agent's own tools to see its state and its log"

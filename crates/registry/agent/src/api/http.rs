@@ -12,6 +12,7 @@ mod stored_endpoints;
 use crate::agent::ControlRequest;
 use crate::api::datacenters::{self, DatacenterRouter};
 use crate::api::notes_endpoint;
+use crate::api::server_metrics::ServerMetrics;
 use crate::config::options::AgentOptions;
 use crate::host::peer_requests;
 use crate::host::waiters::QueryWaiter;
@@ -54,6 +55,7 @@ struct HttpApiInner {
     /// Whether gossip is encrypted.
     is_encrypted: bool,
     snapshot_turns: SnapshotTurns,
+    server_metrics: ServerMetrics,
 }
 
 impl HttpApi {
@@ -79,6 +81,7 @@ impl HttpApi {
             is_dev: options.config.dev,
             is_encrypted: !options.keys.is_empty(),
             snapshot_turns: SnapshotTurns::default(),
+            server_metrics: ServerMetrics::default(),
         }))
     }
 
@@ -184,6 +187,9 @@ impl HttpApi {
     ) -> ApiResponse {
         if let Some(response) = Box::pin(self.answer_outside_registry(&request, within)).await {
             return response;
+        }
+        if request.path == "/v1/agent/self" {
+            self.refresh_stats();
         }
         let latest = within.map(|within| self.0.host.now() + within);
         let mut effects = Vec::new();

@@ -1,5 +1,6 @@
 //! The metrics of an agent, in Prometheus format and in Consul's format.
 
+use crate::api::server_metrics::ServerMetric;
 use crate::host::clock::{format_go_date, wall_time};
 use crate::host::{GossipHost, MessageCounts};
 use serde_json::{Value, json};
@@ -81,7 +82,7 @@ pub(crate) fn render_prometheus(host: &GossipHost) -> String {
 }
 
 /// Renders the metrics in Consul's JSON format. Telegraf requires the timestamp, and uses the sums.
-pub(crate) fn render_json(host: &GossipHost) -> Value {
+pub(crate) fn render_json(host: &GossipHost, of_server: &[ServerMetric]) -> Value {
     let (mut gauges, mut counters) = (Vec::new(), Vec::new());
     for Metric(name, _, grows, value) in collect_metrics(host) {
         let name = format!("quorate.agent.{name}");
@@ -90,6 +91,10 @@ pub(crate) fn render_json(host: &GossipHost) -> Value {
         } else {
             gauges.push(json!({ "Name": name, "Value": value, "Labels": {} }));
         }
+    }
+    // In this format Consul's counters restart every ten seconds, so totals would be misread.
+    for ServerMetric { name, value, .. } in of_server.iter().filter(|it| !it.is_counter) {
+        gauges.push(json!({ "Name": format!("consul.{name}"), "Value": value, "Labels": {} }));
     }
     json!({
         "Timestamp": format_go_date(wall_time()),

@@ -146,7 +146,7 @@ impl ServerEndpoint {
                 ServerResponse::http(done.err().unwrap_or_else(|| ApiResponse::text(200, "")))
             }
             ServerRequest::Snapshot(_) => unreachable!("it is served with its connection"),
-            ServerRequest::Describe => ServerResponse::json(&member.report()),
+            ServerRequest::Describe => ServerResponse::json(&member.describe()),
             ServerRequest::Join if caller.may_be_server => {
                 repeatable(member.add_observer(&caller.name).await)
             }
@@ -169,6 +169,11 @@ impl ServerEndpoint {
         let needs = match request.quorum_endpoint() {
             // As in Consul, a server lists the voters that it knows even without a leader.
             Some(QuorumEndpoint::Peers) => Needs::Nothing,
+            Some(QuorumEndpoint::Configuration | QuorumEndpoint::AutopilotConfiguration)
+                if request.parameter("stale").is_some() =>
+            {
+                Needs::Nothing
+            }
             Some(_) => Needs::Quorum,
             None if self.0.http_api.member_for_stale_read(&request).is_some() => Needs::Nothing,
             None => Needs::ChosenStore,

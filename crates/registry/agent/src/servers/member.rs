@@ -81,7 +81,7 @@ pub(super) struct EmbeddedMemberInner {
     pub(super) ensemble: EnsembleClient,
     files: MemberFiles,
     runner: Arc<dyn MemberRunner>,
-    dialer: Arc<ServerDialer>,
+    pub(super) dialer: Arc<ServerDialer>,
     state: Mutex<MemberState>,
     /// Held for each round of the supervisor. It is true once the member has been stopped for good.
     has_stopped: tokio::sync::Mutex<bool>,

@@ -51,7 +51,7 @@ pub(super) enum ServerRequest {
     /// Ends the sessions of a failed agent, and removes its vote. Has its name and a token.
     #[n(7)]
     ForceLeave(#[n(0)] String, #[n(1)] String),
-    /// Returns a [`ServerReport`].
+    /// Returns a [`ServerReport`], with the further fields of a `ServerDescription`.
     #[n(8)]
     Describe,
     /// Adds the calling server as an observer.

@@ -103,6 +103,8 @@ impl EmbeddedMember {
             QuorumEndpoint::Peers => Ok(json!(self.voter_addresses())),
             QuorumEndpoint::Configuration => self.list_peers(request).await,
             QuorumEndpoint::RemovePeer => self.remove_peer(request).await.map(|()| json!(true)),
+            QuorumEndpoint::AutopilotConfiguration => self.autopilot_configuration(request),
+            QuorumEndpoint::AutopilotHealth => return self.autopilot_health(request).await,
         };
         match result {
             Ok(value) => ApiResponse::json(200, value.to_string().into()),
@@ -121,7 +123,7 @@ impl EmbeddedMember {
         voters.map(|server| self.address_text(server)).collect()
     }
 
-    fn address_text(&self, server: &ServerSpec) -> String {
+    pub(super) fn address_text(&self, server: &ServerSpec) -> String {
         match self.advertised_address(label_of(server)) {
             Some(address) => address.to_string(),
             None => server.addresses()[0].quorum().to_string(),
@@ -167,7 +169,7 @@ impl EmbeddedMember {
         self.remove_member(|members| members.server(server.id())).await
     }
 
-    fn authorize(
+    pub(super) fn authorize(
         &self,
         request: &ApiRequest<'_>,
         access: AccessLevel,

@@ -87,7 +87,8 @@ pub enum Operation {
 
 impl Operation {
     /// Whether the operation may write.
-    pub(crate) fn is_write(&self) -> bool {
+    #[must_use]
+    pub fn is_write(&self) -> bool {
         match self {
             Operation::Set { .. }
             | Operation::Lock { .. }

@@ -476,7 +476,16 @@ fn agents() {
                     "checks": "2",
                     "services": "2"
                 },
+                "build": {
+                    "version": "1.20.0"
+                },
+                "consul": {
+                    "acl": "disabled",
+                    "known_datacenters": "1"
+                },
                 "serf_lan": {
+                    "failed": "1",
+                    "left": "0",
                     "members": "2"
                 }
             }

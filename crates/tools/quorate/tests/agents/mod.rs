@@ -9,6 +9,7 @@ mod full_server;
 #[cfg(target_os = "linux")]
 mod memory;
 mod moves;
+mod operator;
 mod renames;
 mod safe_defaults;
 mod servers;

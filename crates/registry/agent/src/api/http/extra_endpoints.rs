@@ -7,10 +7,12 @@ use crate::api::notes_endpoint;
 use crate::api::telemetry;
 use crate::host::clock::wall_time;
 use crate::host::key_rotation;
+use crate::store::KeyStore;
 use consul::acl::{AccessLevel, ResourceKind};
 use consul::{AgentEndpoint, ApiRequest, ApiResponse, KEYRING_PATH};
 use keyring::KeyringCommand;
 use serde::{Deserialize, Serialize};
+use std::time::Instant;
 
 impl HttpApi {
     /// Handles a request for one of these endpoints. `name` is the name in its path.
@@ -24,23 +26,29 @@ impl HttpApi {
             AgentEndpoint::Keyring => self.handle_keyring(request).await,
             AgentEndpoint::Import => self.handle_import(request).await,
             AgentEndpoint::Snapshot => Err(super::snapshot_endpoint::not_forwarded_response()),
-            AgentEndpoint::Metrics => self.handle_metrics(request),
+            AgentEndpoint::Metrics => self.handle_metrics(request).await,
             AgentEndpoint::Notes => self.handle_notes(request).await,
             AgentEndpoint::ServiceSummary => self.summarize_services(request),
             AgentEndpoint::ExplainService => self.explain_service(request, name),
         }
     }
 
-    fn handle_metrics(&self, request: &ApiRequest<'_>) -> Result<ApiResponse, ApiResponse> {
+    async fn handle_metrics(&self, request: &ApiRequest<'_>) -> Result<ApiResponse, ApiResponse> {
         let host = &self.0.host;
         let name = host.with_members(|swim| swim.me().name.clone());
         self.token_rules(request)?.check_access(ResourceKind::Agent, AccessLevel::Read, &name)?;
         let is_text = request.query.iter().any(|(_, value)| value == "prometheus");
-        Ok(if is_text {
-            ApiResponse::text(200, &telemetry::render_prometheus(host))
-        } else {
-            json_response(&telemetry::render_json(host))
-        })
+        let server_metrics = &self.0.server_metrics;
+        let of_server = match &self.0.store {
+            KeyStore::Embedded(member) => server_metrics.collect(member).await,
+            KeyStore::External(_) | KeyStore::Servers(_) => Vec::new(),
+        };
+        if !is_text {
+            return Ok(json_response(&telemetry::render_json(host, &of_server)));
+        }
+        let mut text = telemetry::render_prometheus(host);
+        text.push_str(&server_metrics.render_prometheus(&of_server, Instant::now()));
+        Ok(ApiResponse::text(200, &text))
     }
 
     async fn handle_notes(&self, request: &ApiRequest<'_>) -> Result<ApiResponse, ApiResponse> {

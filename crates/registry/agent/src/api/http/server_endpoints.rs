@@ -6,8 +6,8 @@ use crate::servers::Forwarder;
 use crate::store::KeyStore;
 use consul::acl::{AccessLevel, AclRequest, ResourceKind};
 use consul::{
-    AgentEndpoint, ApiRequest, ApiResponse, EnsembleAction, EnsembleRequest, QuorumEndpoint,
-    RequestDestination,
+    AgentEndpoint, AgentStats, ApiRequest, ApiResponse, EnsembleAction, EnsembleRequest,
+    QuorumEndpoint, RequestDestination,
 };
 use std::time::Duration;
 
@@ -21,10 +21,25 @@ impl HttpApi {
         let KeyStore::Embedded(member) = &self.0.store else {
             return Some(self.0.store.forwarder()?.forward(request).await);
         };
-        if matches!(endpoint, QuorumEndpoint::Configuration | QuorumEndpoint::RemovePeer) {
+        if !matches!(endpoint, QuorumEndpoint::Leader | QuorumEndpoint::Peers) {
             self.0.store.look_up_token(&self.0.host, request.token_secret()).await;
         }
         Some(member.answer(request, endpoint).await)
+    }
+
+    /// Gives the state machine what `consul info` shows about the servers.
+    pub(super) fn refresh_stats(&self) {
+        let (is_server, mut stats) = match &self.0.store {
+            KeyStore::Embedded(member) => (true, member.stats()),
+            KeyStore::External(_) | KeyStore::Servers(_) => (false, AgentStats::new()),
+        };
+        if !is_server {
+            let live_servers = self.cluster_view().servers.iter().filter(|it| it.is_alive).count();
+            stats.insert(("consul", "known_servers"), live_servers.to_string());
+        }
+        stats.insert(("consul", "server"), is_server.to_string());
+        stats.insert(("serf_lan", "encrypted"), self.0.is_encrypted.to_string());
+        self.0.host.with_core(|core, _, _| core.set_stats(stats));
     }
 
     /// Forwards a request, if it needs the ensemble and this agent has servers in place of one.

@@ -1,12 +1,13 @@
 //! The endpoints whose data is in the ensemble: keys, sessions and ACLs.
 
 use super::{CATALOG_WAIT, HttpApi};
+use crate::api::server_metrics::Timer;
 use crate::from_consul::key_move::forward_to_consul;
 use crate::store::ensemble::KeysHome;
 use consul::acl::{AclRequest, NO_ACL_STORE};
 use consul::{ApiRequest, ApiResponse, EnsembleAction, EnsembleRequest};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 impl HttpApi {
     /// Handles a request if it manages tokens, policies or roles.
@@ -90,7 +91,11 @@ impl HttpApi {
         if let (Some(within), Some(wait)) = (within, &mut ensemble_request.wait) {
             wait.time = wait.time.min(within);
         }
+        let started_at = Instant::now();
         let response = ensemble.handle_request(&ensemble_request).await;
+        if let Some(timer) = Timer::of_write(request, &ensemble_request.task) {
+            self.0.server_metrics.record(timer, started_at.elapsed());
+        }
         let may_have_waited = ensemble_request.wait.is_some() && request.method == "GET";
         if !may_have_waited {
             return Some(response);
