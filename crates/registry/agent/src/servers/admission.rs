@@ -47,6 +47,9 @@ impl ServerRequest {
         if let ServerRequest::Http(request) = self {
             return RequestPriority::of_client(request);
         }
+        if matches!(self, ServerRequest::Snapshot(_)) {
+            return RequestPriority::Ordinary;
+        }
         RequestPriority::Essential
     }
 }

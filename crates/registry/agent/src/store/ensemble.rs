@@ -218,7 +218,7 @@ impl EnsembleClient {
 
     /// Executes a client's request.
     pub(crate) async fn handle_request(&self, request: &EnsembleRequest) -> ApiResponse {
-        let mut offsets = self.0.index_offset.subscribe();
+        let mut offsets = self.index_offsets();
         loop {
             let request = request.with_index_offset(*offsets.borrow_and_update());
             tokio::select! {

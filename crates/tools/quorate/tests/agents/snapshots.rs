@@ -213,9 +213,13 @@ fn a_new_ensemble_continues_above_the_indexes_of_the_lost_one() {
 
     let mut server = lone_server("");
     assert!(index_of(&server.get("kv/a")) < index);
-    let watcher = Pending::start(&server, &format!("GET /v1/kv/a?index={index}&wait=10m"), b"");
+    let watchers = ["", "&stale"].map(|mode| {
+        Pending::start(&server, &format!("GET /v1/kv/a?index={index}&wait=10m{mode}"), b"")
+    });
     succeeds(begin_restore(&server, &archive));
-    assert!(index_of(&watcher.text()) > index);
+    for watcher in watchers {
+        assert!(index_of(&watcher.text()) > index);
+    }
     assert!(index_of(&server.get("session/list")) > index);
 
     server.stop(Signal::KILL);
@@ -224,6 +228,7 @@ fn a_new_ensemble_continues_above_the_indexes_of_the_lost_one() {
     server.shows("catalog/services", r#""db""#, true);
     let modified = read_json(&server, "kv/a")[0]["ModifyIndex"].as_u64().unwrap();
     assert!(modified > index);
+    assert_eq!(read_json(&server, "kv/a?stale")[0]["ModifyIndex"], modified);
     assert_eq!(server.put(&format!("kv/a?cas={index}"), "stale"), "false");
     assert_eq!(server.put(&format!("kv/a?cas={modified}"), "new"), "true");
     succeeds(begin_restore(&server, &save(&server, "")));

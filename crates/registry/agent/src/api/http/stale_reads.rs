@@ -35,11 +35,17 @@ impl HttpApi {
         let Some((parsed, read)) = self.parse_stale_read(request) else {
             return self.answer_ensemble_request(request, within).await;
         };
+        let mut offsets = member.ensemble().index_offsets();
+        let parsed = parsed.with_index_offset(*offsets.borrow_and_update());
         if let (Some(mut params), Some(replica)) = (parsed.wait, member.replica()) {
             params.time = params.time.min(within.unwrap_or(Duration::MAX));
             // The agent's next query then goes to a server at which changes arrive.
             let is_futile = || request.origin.is_some() && self.knows_other_server_with_quorum();
-            member.ensemble().wait_on_replica(&*replica, &read, params, is_futile).await;
+            tokio::select! {
+                () = member.ensemble().wait_on_replica(&*replica, &read, params, is_futile) => {}
+                // A restore has raised all indexes.
+                Ok(()) = offsets.changed() => {}
+            }
         }
         match self.answer_from_replica(member, request).await {
             Some(response) => Some(response),
@@ -66,6 +72,7 @@ impl HttpApi {
         if !parsed.accepts_age(contact.age) {
             return None;
         }
+        let parsed = parsed.with_index_offset(*member.ensemble().index_offsets().borrow());
         match member.ensemble().respond_from_replica(&*replica, &parsed, &read).await {
             Ok(response) => Some(contact.set_headers(response?)),
             Err(error) => Some(member.ensemble().error_response(&error)),

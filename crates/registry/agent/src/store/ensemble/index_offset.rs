@@ -4,8 +4,13 @@ use super::{EnsembleClient, EnsembleError, RETRY_DELAY};
 use consul::kv::IndexOffset;
 use quorate_client::{Client, if_there};
 use std::convert::Infallible;
+use tokio::sync::watch;
 
 impl EnsembleClient {
+    pub(crate) fn index_offsets(&self) -> watch::Receiver<IndexOffset> {
+        self.0.index_offset.subscribe()
+    }
+
     pub(super) async fn follow_index_offset(self, client: Client) {
         while !client.status().state.is_final() {
             let Err(error) = self.watch_index_offset(&client).await;

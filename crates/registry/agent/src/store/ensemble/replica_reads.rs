@@ -21,7 +21,8 @@ impl From<ReplicaUnavailable> for EnsembleError {
 }
 
 impl EnsembleClient {
-    /// Responds to a request with this read. `None` if a write has interfered with a list.
+    /// Responds to a request with this read. `None` if a write or a restore has interfered with a
+    /// list.
     pub(crate) async fn respond_from_replica(
         &self,
         replica: &dyn MemberReplica,
@@ -33,6 +34,9 @@ impl EnsembleClient {
             let mut reservation = self.0.response_memory.reservation(&[]);
             let plan = self.plan_from_replica(replica, read, &mut reservation).await?;
             let Some(outcome) = validate(replica, plan)? else { return Ok(None) };
+            if outcome.is_half_restored() {
+                return Ok(None);
+            }
             let request = request.clone();
             Ok(Some(reservation.build_response(move || request.outcome_response(outcome)).await))
         };
