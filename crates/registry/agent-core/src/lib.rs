@@ -4,6 +4,7 @@
 //! [`AgentCore`] connects gossip, the registry, the health checks and Consul's API.
 //! [`SessionExpiryTracker`] decides when the sessions in an ensemble end.
 //! [`ServerRotation`] and [`ForwardedPresence`] keep the sessions of agents that forward to servers.
+//! [`servers`] decides when a server founds or joins their ensemble, and which members it has.
 //!
 //! # Duties of the host
 //!
@@ -29,6 +30,7 @@ mod forwarding;
 mod machine;
 mod requests;
 mod saved_state;
+pub mod servers;
 mod sessions;
 mod startup;
 mod stored_acls;

@@ -9,19 +9,15 @@
 //! | `connection`, `requests` | what agents send to a server's gossip port, and how |
 //! | `forwarder` | the side of an agent that is no server |
 //! | `endpoint`, `admission` | the side of the server, and what it refuses when it is full |
-//! | `member`, `founding`, `files` | starts the member, and founds or joins the ensemble |
-//! | `renaming` | decides which server runs which member |
+//! | `supervision` | hosts the decisions in [`agent_core::servers`] |
+//! | `member`, `files` | starts and stops the member, and keeps its files |
 //! | `autopilot`, `quorum_health`, `stats` | the servers' health and progress, for Consul's tools |
 //! | `known_agents` | finds the other agents after a change of address |
 //! | `snapshots` | saves and restores Consul's snapshots |
 //! | `voters` | changes the members through the log, and reports them |
 //!
-//! # Invariants
-//!
-//! - The server checks the token of a forwarded request. No response has another token's secret
-//!   unless that token may read it.
-//! - A new name or address costs a server neither its data nor its vote.
-//! - Silence removes no voter. Only `leave`, `force-leave` and `remove-peer` do.
+//! Invariant: the server checks the token of a forwarded request. No response has another token's
+//! secret unless that token may read it.
 
 mod admission;
 mod autopilot;
@@ -29,15 +25,14 @@ mod connection;
 mod endpoint;
 mod files;
 mod forwarder;
-mod founding;
 mod known_agents;
 mod member;
 mod quorum_health;
-mod renaming;
 mod requests;
 mod snapshots;
 mod stats;
 mod status_reader;
+mod supervision;
 mod voters;
 
 pub(crate) use connection::{ServerAcceptor, ServerDialer};

@@ -24,6 +24,10 @@ pub struct Config {
     pub bootstrap: bool,
     /// How many agents are enough to begin a new cluster; 0 for the default.
     pub bootstrap_expect: Option<u32>,
+    /// `autopilot.cleanup_dead_servers`.
+    pub cleanup_dead_servers: Option<bool>,
+    /// `autopilot.min_quorum`: the fewest voters that the removal of a dead server leaves.
+    pub min_quorum: Option<u32>,
     /// The node's name, unique in the datacenter.
     pub node_name: Option<String>,
     /// A UUID in lower case.

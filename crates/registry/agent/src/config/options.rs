@@ -65,6 +65,8 @@ pub struct AgentOptions {
     pub ensemble: Option<String>,
     /// How the agent authenticates to the ensemble.
     pub login: EnsembleCredentials,
+    /// Whether a [server](AgentOptions::is_server) lets the leader remove dead ones.
+    pub cleanup_dead_servers: bool,
     /// Runs the Raft member of a [server](AgentOptions::is_server).
     pub member_runner: Option<Arc<dyn MemberRunner>>,
     /// Whether the process may take this many more bytes for a response.
@@ -120,6 +122,7 @@ impl AgentOptions {
             bridges: Vec::new(),
             ensemble: None,
             login: EnsembleCredentials::default(),
+            cleanup_dead_servers: true,
             member_runner: None,
             has_spare_memory: |_| true,
             config: Config::default(),

@@ -4,6 +4,7 @@
 //! zoo.cfg              written at each start; it keeps only its server lines
 //! hosts                each server's Raft address and gossip address, as last seen in gossip
 //! agents               the gossip addresses of some other agents
+//! joined               exists if the member was made for an ensemble that existed already
 //! data/                the member's dataDir
 //! local.pem            the certificate with which the agent connects to its member
 //! gossip.pem, .crt     certificates derived from the gossip keys, for Raft without a CA
@@ -11,12 +12,13 @@
 //!
 //! A server line has the server's name in place of a host, and the ports in it mean nothing. So a
 //! server keeps its vote when its address changes, even if all addresses change at once. The line
-//! is the one with the id in `data/myid`, [whatever its name](super::renaming).
+//! is the one with the id in `data/myid`, whatever its name.
 
 use super::connection::server_certificate_name;
 use crate::config::TlsVersion;
 use crate::config::options::{AgentOptions, RAFT_PORT};
 use crate::config::settings::tls_options;
+use agent_core::servers::{AsideReason, ServerLine, ServerLines};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rcgen::{CertificateParams, KeyPair};
 use std::collections::BTreeMap;
@@ -76,7 +78,7 @@ impl MemberFiles {
     /// This server's member. `None` if it has none yet.
     pub(super) fn read_member(&self) -> io::Result<Option<StoredMember>> {
         let Some(membership) = self.read_membership()? else {
-            // `create` may have been interrupted, but only a member that has run makes directories.
+            // A crash may have left the id, but only a member that has run makes directories.
             let mut entries = fs::read_dir(self.member_data_dir()).into_iter().flatten().flatten();
             if entries.any(|entry| entry.path().is_dir()) {
                 return Err(io::Error::other("it has a member's data, but its zoo.cfg is missing"));
@@ -106,26 +108,42 @@ impl MemberFiles {
         Some(self.directory.join(Path::new(path.trim()).file_name()?))
     }
 
-    /// Prepares a member without data.
-    pub(super) fn create(&self, StoredMember { id, membership }: &StoredMember) -> io::Result<()> {
+    /// Records that the member is made for an existing ensemble, so that it never founds one.
+    pub(super) fn record_ensemble(&self) -> io::Result<()> {
+        self.create_directory()?;
+        self.replace(JOINED_FILE, "")
+    }
+
+    pub(super) fn write_member_id(&self, id: i64) -> io::Result<()> {
         self.create_directory()?;
         fs::create_dir_all(self.member_data_dir())?;
-        keyring::replace_file(&self.member_data_dir().join("myid"), format!("{id}\n").as_bytes())?;
+        keyring::replace_file(&self.member_data_dir().join("myid"), format!("{id}\n").as_bytes())
+    }
+
+    /// Completes the files of a member without data.
+    pub(super) fn write_lines(&self, membership: &Membership) -> io::Result<()> {
         self.replace("zoo.cfg", &server_lines(&membership.file_text()))
     }
 
     /// Renames the directory, and returns its new path.
-    pub(super) fn move_aside(&self) -> io::Result<PathBuf> {
+    pub(super) fn move_aside(&self, reason: AsideReason) -> io::Result<PathBuf> {
+        let prefix = match reason {
+            AsideReason::Removed => REMOVED_PREFIX,
+            AsideReason::Withdrawn => WITHDRAWN_PREFIX,
+        };
         let mut names =
-            (1..).map(|number| self.directory.with_extension(format!("{ASIDE_PREFIX}{number}")));
+            (1..).map(|number| self.directory.with_extension(format!("{prefix}{number}")));
         let aside = names.find(|path| !path.exists()).expect("the range has no end");
         fs::rename(&self.directory, &aside)?;
         Ok(aside)
     }
 
-    /// A directory that [`MemberFiles::move_aside`] has left.
-    pub(super) fn find_moved_aside(&self) -> io::Result<Option<PathBuf>> {
-        let prefix = self.directory.with_extension(ASIDE_PREFIX).display().to_string();
+    /// A directory which shows that this server has belonged to an ensemble.
+    pub(super) fn find_old_data(&self) -> io::Result<Option<PathBuf>> {
+        if self.directory.join(JOINED_FILE).try_exists()? {
+            return Ok(Some(self.directory.clone()));
+        }
+        let prefix = self.directory.with_extension(REMOVED_PREFIX).display().to_string();
         for entry in fs::read_dir(self.directory.parent().expect("it is in the data directory"))? {
             let path = entry?.path();
             if path.display().to_string().starts_with(&prefix) {
@@ -287,12 +305,23 @@ pub(super) fn name_of(server: &ServerSpec) -> String {
     percent_encoding::percent_decode_str(label_of(server)).decode_utf8_lossy().into_owned()
 }
 
-pub(super) fn find_server<'m>(membership: &'m Membership, name: &str) -> Option<&'m ServerSpec> {
-    let label = host_label(name);
-    membership.servers().find(|server| label_of(server) == label)
+pub(super) fn line_of(server: &ServerSpec) -> ServerLine {
+    let is_voter = server.role() == PeerType::Participant;
+    ServerLine { id: server.id(), name: name_of(server), is_voter }
 }
 
-pub(super) fn server_line(id: i64, name: &str, role: PeerType) -> String {
+pub(super) fn lines_of(membership: &Membership) -> ServerLines {
+    let members = membership.servers().map(line_of).collect();
+    ServerLines { version: membership.version(), members }
+}
+
+pub(super) fn membership_with(lines: &ServerLines) -> Membership {
+    let text = Vec::from_iter(lines.members.iter().map(line_text)).join("\n");
+    Membership::of_text(text.as_bytes(), false).expect("every name fits into a line")
+}
+
+pub(super) fn line_text(ServerLine { id, name, is_voter }: &ServerLine) -> String {
+    let role = if *is_voter { PeerType::Participant } else { PeerType::Observer };
     format!("server.{id}={}:{RAFT_PORT}:{}:{}", host_label(name), RAFT_PORT + 1, role.name())
 }
 
@@ -332,7 +361,9 @@ secureClientPort=0
 secureClientPortAddress=127.0.0.1
 skipACL=yes
 ";
-const ASIDE_PREFIX: &str = "removed-";
+const JOINED_FILE: &str = "joined";
+const REMOVED_PREFIX: &str = "removed-";
+const WITHDRAWN_PREFIX: &str = "unused-";
 /// A restore waits for `maxSessionTimeout`. This covers sessions with a TTL of up to 30 seconds.
 const RESTORE_WAIT: Duration = Duration::from_secs(60);
 /// What precedes the seed in a private key of RFC 8410.
@@ -341,15 +372,30 @@ const ED25519_PKCS8_PREFIX: [u8; 16] =
 
 #[cfg(test)]
 mod tests {
-    use super::{DerivedIdentity, Membership, PeerType, find_server, name_of, server_line};
+    use super::{AsideReason, DerivedIdentity, MemberFiles, ServerLine, ServerLines};
+    use super::{lines_of, membership_with};
 
     #[test]
     fn any_node_name_fits_into_a_server_line() {
         for name in ["web-1", "Web_1.example.com", "10.0.0.1", "::1", "a b;c=ä%41"] {
-            let line = server_line(1, name, PeerType::Participant);
-            let membership = Membership::of_text(line.as_bytes(), false).unwrap();
-            assert_eq!(name_of(find_server(&membership, name).unwrap()), name);
+            let members = vec![ServerLine { id: 1, name: name.to_owned(), is_voter: true }];
+            let lines = ServerLines { version: 0, members };
+            assert_eq!(lines_of(&membership_with(&lines)), lines);
         }
+    }
+
+    #[test]
+    fn only_a_joined_or_removed_member_counts_as_old_data() {
+        let data_dir = tempfile::tempdir().unwrap();
+        let files = MemberFiles::in_data_dir(data_dir.path());
+        files.write_member_id(1).unwrap();
+        assert!(files.read_member().unwrap().is_none());
+        files.move_aside(AsideReason::Withdrawn).unwrap();
+        assert_eq!(files.find_old_data().unwrap(), None);
+        files.record_ensemble().unwrap();
+        assert_eq!(files.find_old_data().unwrap().unwrap(), files.directory());
+        let aside = files.move_aside(AsideReason::Removed).unwrap();
+        assert_eq!(files.find_old_data().unwrap(), Some(aside));
     }
 
     #[test]

@@ -1,20 +1,18 @@
-//! Starts and supervises the Raft member of a server.
+//! The Raft member of a server: its state, and the actions on it that a supervisor asks for.
 
 use super::connection::ServerDialer;
-use super::files::{MemberFiles, ServerAddresses, StoredMember, find_server, label_of};
-use super::founding::{FirstStep, first_step};
+use super::files::{MemberFiles, ServerAddresses, StoredMember, host_label, label_of, line_of};
 use super::known_agents::remember_agents;
-use super::renaming::{has_lost_member, reason_to_stay_out, reason_to_wait, servers_by_label};
 use super::requests::{ServerReport, ServerRequest};
 use super::snapshots::MemberBackups;
 use crate::agent::ControlRequest;
 use crate::config::options::AgentOptions;
 use crate::host::GossipHost;
 use crate::host::start::StartError;
-use crate::store::cluster_view::{ClusterView, ClusterWatch, StoreRole};
+use crate::store::cluster_view::{ClusterView, ClusterWatch, KnownServer};
 use crate::store::ensemble::EnsembleClient;
 use crate::store::replica::MemberReplica;
-use agent_core::{ENSEMBLE_TAG, MEMBER_ID_TAG, STORE_TAG};
+use agent_core::servers::{AsideReason, ServerSupervisor};
 use member_status::MemberStatus;
 use quorate_client::Client;
 use std::collections::BTreeMap;
@@ -26,7 +24,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::{JoinSet, spawn_blocking};
-use tokio::time::{Instant, sleep};
 use wire::quorum::Membership;
 
 /// Runs coordination servers in this process. Its methods may block.
@@ -84,7 +81,7 @@ pub(super) struct EmbeddedMemberInner {
     pub(super) dialer: Arc<ServerDialer>,
     state: Mutex<MemberState>,
     /// Held for each round of the supervisor. It is true once the member has been stopped for good.
-    has_stopped: tokio::sync::Mutex<bool>,
+    pub(super) has_stopped: tokio::sync::Mutex<bool>,
 }
 
 #[derive(Debug, Default)]
@@ -92,11 +89,11 @@ struct MemberState {
     running: Option<Box<dyn RunningMember>>,
     /// The member in the files. Its lines are current for as long as it does not run.
     stored: Option<StoredMember>,
-    /// Whether another server has run that member since this one started.
-    is_copy: bool,
-    /// Where the data of an earlier member is.
+    /// A directory which shows that this server has belonged to an ensemble.
     old_data: Option<PathBuf>,
     waits_for: String,
+    /// Why the running member has no ensemble, as last logged.
+    no_ensemble_reason: String,
     hosts: BTreeMap<String, ServerAddresses>,
     /// The secrets from which the certificates on disk were derived.
     gossip_secrets: Vec<[u8; keyring::KEY]>,
@@ -117,7 +114,7 @@ impl EmbeddedMember {
         let failed = |error| StartError::Data(files.directory().display().to_string(), error);
         let state = MemberState {
             stored: files.read_member().map_err(failed)?,
-            old_data: files.find_moved_aside().map_err(failed)?,
+            old_data: files.find_old_data().map_err(failed)?,
             hosts: files.read_hosts().map_err(failed)?,
             ..MemberState::default()
         };
@@ -132,14 +129,12 @@ impl EmbeddedMember {
             state: Mutex::new(state),
             has_stopped: tokio::sync::Mutex::new(false),
         }));
-        if let Some(id) = member.member_id() {
-            member.set_tag(MEMBER_ID_TAG, Some(&id.to_string()));
-            member.set_tag(STORE_TAG, Some(StoreRole::Member.tag_value()));
-        }
+        let supervisor = ServerSupervisor::recover(member.member_id());
+        member.advertise(supervisor.tags());
         tokio::spawn(remember_agents(member.0.host.clone(), member.0.files.clone()));
         let supervised = member.clone();
         tokio::spawn(async move {
-            if let Err(failure) = supervised.supervise().await {
+            if let Err(failure) = supervised.supervise(supervisor).await {
                 drop(control_requests.send(ControlRequest::MemberFailed(failure)));
             }
         });
@@ -177,19 +172,28 @@ impl EmbeddedMember {
         self.lock_state().stored.as_ref().map(|stored| stored.id)
     }
 
+    pub(super) fn is_started(&self) -> bool {
+        self.lock_state().running.is_some()
+    }
+
     pub(super) fn report(&self) -> ServerReport {
+        self.report_with(&self.view())
+    }
+
+    pub(super) fn report_with(&self, view: &ClusterView) -> ServerReport {
         let mut unreached_agent = None;
         if self.member_id().is_none() {
             unreached_agent = self.0.host.find_unreached_agent();
         }
         let status = self.status();
-        let view = self.view();
         let live_servers = view.servers.iter().filter(|it| it.is_alive).map(|it| it.name.clone());
         let state = self.lock_state();
         let running = status.as_ref().and_then(|status| status.membership.clone());
         ServerReport {
             name: self.0.options.name.clone(),
             expected: self.0.options.expected_founders(),
+            min_quorum: self.0.options.config.min_quorum.unwrap_or(0) as usize,
+            keeps_dead_servers: !self.0.options.cleanup_dead_servers,
             live_servers: live_servers.collect(),
             lines: running.or_else(|| state.stored.as_ref().map(|it| it.membership.to_string())),
             status,
@@ -213,71 +217,7 @@ impl EmbeddedMember {
         self.0.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn set_tag(&self, tag: &str, value: Option<&str>) {
-        self.0.host.with_core(|core, now, out| core.set_tag(now, tag, value, out));
-    }
-
-    async fn supervise(&self) -> Result<(), MemberFailure> {
-        let mut compared_at = Instant::now();
-        loop {
-            let has_stopped = self.0.has_stopped.lock().await;
-            if *has_stopped {
-                return Ok(());
-            }
-            let is_running = self.lock_state().running.is_some();
-            let stored = self.lock_state().stored.clone();
-            match stored {
-                Some(stored) if is_running => {
-                    self.watch_running_member(stored.id, &mut compared_at).await?;
-                }
-                Some(stored) => self.start_member(&stored).await?,
-                None => self.take_first_step().await?,
-            }
-            drop(has_stopped);
-            sleep(ROUND_INTERVAL).await;
-        }
-    }
-
-    async fn take_first_step(&self) -> Result<(), MemberFailure> {
-        let host = &self.0.host;
-        if host.with_members(swim::Swim::is_name_taken) {
-            self.wait_for("another agent has this name".to_owned());
-            return Ok(());
-        }
-        let view = self.view();
-        let step = first_step(&self.report(), &self.ask_other_servers().await, &view);
-        let membership = match step {
-            FirstStep::Found(_) if !host.has_joined() => {
-                self.wait_for("this server has not joined its cluster yet".to_owned());
-                return Ok(());
-            }
-            // The shared view lags behind gossip, and may lack the servers that this one has just
-            // met. The next round decides again.
-            FirstStep::Found(_) if *view != ClusterView::current(host) => return Ok(()),
-            FirstStep::Found(membership) => {
-                tracing::info!(voters = ?membership.file_text(), "founding the ensemble");
-                self.create_files(membership.clone()).await?;
-                let (runner, files) = (Arc::clone(&self.0.runner), self.0.files.clone());
-                let permit = move || runner.permit_founding(&files.member_data_dir());
-                return self.on_disk(move || permit().map_err(io::Error::other)).await;
-            }
-            FirstStep::Adopt(membership) => membership,
-            FirstStep::AskToJoin(leader) => {
-                let failure = self.ask_to_join(&leader).await.err();
-                self.wait_for(
-                    failure.unwrap_or_else(|| format!("the server {leader} adds this one")),
-                );
-                return Ok(());
-            }
-            FirstStep::Wait(why) => {
-                self.wait_for(why);
-                return Ok(());
-            }
-        };
-        self.create_files(membership).await
-    }
-
-    fn wait_for(&self, why: String) {
+    pub(super) fn wait_for(&self, why: String) {
         if self.lock_state().waits_for != why {
             tracing::info!("this server is not a member of an ensemble yet: {why}");
             self.0.ensemble.set_member(Err(why.clone()));
@@ -285,8 +225,23 @@ impl EmbeddedMember {
         }
     }
 
+    pub(super) fn report_no_ensemble(&self, why: String) {
+        if self.lock_state().no_ensemble_reason != why {
+            tracing::info!("this server has no ensemble yet: {why}");
+            self.lock_state().no_ensemble_reason = why;
+        }
+    }
+
+    pub(super) fn report_other_ensemble(&self, leader: &str) {
+        tracing::error!(
+            directory = %self.0.files.directory().display(),
+            "this server has the data of another ensemble than the leader {leader}, as it does after \
+             a restore or a recovery: stop it, move this directory aside, and start it"
+        );
+    }
+
     /// The reports of the other live servers that respond.
-    async fn ask_other_servers(&self) -> Vec<ServerReport> {
+    pub(super) async fn ask_other_servers(&self) -> Vec<ServerReport> {
         let mut calls = JoinSet::new();
         for server in self.view().servers.iter().filter(|it| it.is_alive).cloned() {
             if server.name == self.0.options.name {
@@ -304,7 +259,7 @@ impl EmbeddedMember {
         reports.filter(|report: &ServerReport| report.name != self.0.options.name).collect()
     }
 
-    async fn ask_to_join(&self, leader: &str) -> Result<(), String> {
+    pub(super) async fn ask_to_join(&self, leader: &str) -> Result<(), String> {
         let view = self.view();
         let server = view.servers.iter().find(|server| server.name == leader);
         let address = server.ok_or_else(|| format!("the server {leader} has left"))?.address;
@@ -312,32 +267,33 @@ impl EmbeddedMember {
         result.map_err(|why| format!("the server {leader} does not add this one: {why}"))
     }
 
-    async fn create_files(&self, membership: Membership) -> Result<(), MemberFailure> {
-        let id = find_server(&membership, &self.0.options.name).expect("the lines list it").id();
-        let stored = StoredMember { id, membership };
-        let (files, written) = (self.0.files.clone(), stored.clone());
-        self.on_disk(move || files.create(&written)).await?;
-        self.lock_state().stored = Some(stored);
-        self.set_tag(MEMBER_ID_TAG, Some(&id.to_string()));
+    pub(super) async fn record_ensemble(&self) -> Result<(), MemberFailure> {
+        let files = self.0.files.clone();
+        self.on_disk(move || files.record_ensemble()).await?;
+        self.lock_state().old_data.get_or_insert_with(|| self.0.files.directory().to_owned());
         Ok(())
     }
 
-    async fn start_member(&self, stored: &StoredMember) -> Result<(), MemberFailure> {
-        let Some(line) = stored.membership.server(stored.id) else {
-            return self.start_over().await;
-        };
-        if self.lock_state().is_copy {
-            return Ok(());
-        }
-        let host = &self.0.host;
-        let view = host.has_met_cluster().then(|| ClusterView::current(host));
-        if let Some(why) = reason_to_wait(line, &self.0.options.name, view.as_ref()) {
-            let final_reason = reason_to_stay_out(stored.id, &self.ask_other_servers().await);
-            self.lock_state().is_copy = final_reason.is_some();
-            self.wait_for(final_reason.unwrap_or(why));
-            return Ok(());
-        }
-        self.update_files(stored.id).await?;
+    pub(super) async fn write_member_id(&self, id: i64) -> Result<(), MemberFailure> {
+        let files = self.0.files.clone();
+        self.on_disk(move || files.write_member_id(id)).await
+    }
+
+    pub(super) async fn write_lines(&self, stored: StoredMember) -> Result<(), MemberFailure> {
+        let (files, membership) = (self.0.files.clone(), stored.membership.clone());
+        self.on_disk(move || files.write_lines(&membership)).await?;
+        self.lock_state().stored = Some(stored);
+        Ok(())
+    }
+
+    pub(super) async fn permit_founding(&self) -> Result<(), MemberFailure> {
+        tracing::info!(voters = ?self.report().lines.unwrap_or_default(), "founding the ensemble");
+        let (runner, data_dir) = (Arc::clone(&self.0.runner), self.0.files.member_data_dir());
+        self.on_disk(move || runner.permit_founding(&data_dir).map_err(io::Error::other)).await
+    }
+
+    pub(super) async fn start_member(&self) -> Result<(), MemberFailure> {
+        self.update_files().await?;
         let (files, options) = (self.0.files.clone(), self.0.options.clone());
         let tls = self.on_disk(move || files.write_config(&options)).await?;
         let (runner, config) = (Arc::clone(&self.0.runner), self.0.files.config_path());
@@ -348,66 +304,44 @@ impl EmbeddedMember {
         Ok(())
     }
 
-    async fn watch_running_member(
-        &self,
-        id: i64,
-        compared_at: &mut Instant,
-    ) -> Result<(), MemberFailure> {
+    /// Fails if the member has failed, and otherwise keeps its files current.
+    pub(super) async fn maintain_running_member(&self) -> Result<(), MemberFailure> {
+        if !self.is_started() {
+            return Ok(());
+        }
         if let Some(failure) = self.lock_state().running.as_ref().and_then(|it| it.failure()) {
             return Err(failure);
         }
         // A full disk must not stop a member that can ride it out.
-        if let Err(MemberFailure::Fatal(error)) = self.update_files(id).await {
+        if let Err(MemberFailure::Fatal(error)) = self.update_files().await {
             tracing::debug!(error, "cannot update the server's files");
         }
-        let Some(status) = self.status() else { return Ok(()) };
-        if status.identity.is_some() {
-            self.set_tag(STORE_TAG, Some(StoreRole::Member.tag_value()));
-        }
-        let is_serving = status.mode().is_some();
-        self.set_tag(ENSEMBLE_TAG, status.identity.as_deref().filter(|_| is_serving));
-        let is_voter = self.is_named_voter(&status);
-        if is_serving && !is_voter {
-            self.update_own_line(id).await;
-        }
-        if (is_serving && is_voter) || compared_at.elapsed() < COMPARE_INTERVAL {
-            return Ok(());
-        }
-        *compared_at = Instant::now();
-        if self.was_removed(id, &status).await { self.start_over().await } else { Ok(()) }
+        Ok(())
     }
 
-    /// Whether an operator has removed or replaced this member while it was away.
-    async fn was_removed(&self, id: i64, own: &MemberStatus) -> bool {
-        let reports = self.ask_other_servers().await;
-        let Some(leader) = reports.iter().find(|report| report.is_leader()) else { return false };
-        let identity = leader.status.as_ref().and_then(|status| status.identity.as_ref());
-        if own.identity.is_some() && own.identity.as_ref() != identity {
-            tracing::error!(
-                directory = %self.0.files.directory().display(),
-                "this server has the data of another ensemble than the leader {}, as it does after \
-                 a restore or a recovery: stop it, move this directory aside, and start it",
-                leader.name
-            );
-            return false;
-        }
-        leader.membership().is_some_and(|lines| has_lost_member(id, &lines, &reports))
-    }
-
-    /// Gives up a member that the ensemble no longer has, so that the server joins as a new one.
-    async fn start_over(&self) -> Result<(), MemberFailure> {
+    pub(super) async fn stop_member_to_join_again(&self) {
         self.0.ensemble.set_member(Err("this server joins the ensemble again".to_owned()));
         self.stop_running_member().await;
+    }
+
+    pub(super) async fn set_aside(&self, reason: AsideReason) -> Result<(), MemberFailure> {
         let files = self.0.files.clone();
-        let aside = self.on_disk(move || files.move_aside()).await?;
-        *self.lock_state() = MemberState { old_data: Some(aside.clone()), ..Default::default() };
-        self.set_tag(MEMBER_ID_TAG, None);
-        self.set_tag(STORE_TAG, Some(StoreRole::NewServer.tag_value()));
-        self.set_tag(ENSEMBLE_TAG, None);
-        tracing::warn!(
-            old_data = %aside.display(),
-            "this server has been removed from the ensemble or replaced, so it joins as a new one"
-        );
+        let aside = self.on_disk(move || files.move_aside(reason)).await?;
+        let mut state = MemberState::default();
+        match reason {
+            AsideReason::Removed => {
+                tracing::warn!(
+                    old_data = %aside.display(),
+                    "this server has been removed from the ensemble or replaced, so it joins as a new one"
+                );
+                state.old_data = Some(aside);
+            }
+            AsideReason::Withdrawn => tracing::info!(
+                empty_member = %aside.display(),
+                "the founders of the ensemble have changed, so this server starts over"
+            ),
+        }
+        *self.lock_state() = state;
         Ok(())
     }
 
@@ -417,9 +351,11 @@ impl EmbeddedMember {
     }
 
     /// Writes the servers' current addresses, and the certificates for the current gossip keys.
-    async fn update_files(&self, id: i64) -> Result<(), MemberFailure> {
+    async fn update_files(&self) -> Result<(), MemberFailure> {
         let (options, view) = (&self.0.options, self.view());
-        let Some(members) = self.report().membership() else { return Ok(()) };
+        let Some((members, id)) = self.report().membership().zip(self.member_id()) else {
+            return Ok(());
+        };
         let mut servers = servers_by_label(&members, &view);
         // The view may not have this server's id yet.
         let own = view.servers.iter().find(|server| server.name == options.name);
@@ -456,7 +392,22 @@ impl EmbeddedMember {
     }
 }
 
-const ROUND_INTERVAL: Duration = Duration::from_millis(250);
-/// How often a member that does not serve as a voter compares its lines with the leader's.
-const COMPARE_INTERVAL: Duration = Duration::from_secs(5);
+/// The servers that the host labels stand for. A line's label leads to whichever server has its
+/// member. Any other label is a name, which a line may get at any time.
+fn servers_by_label<'v>(
+    members: &Membership,
+    view: &'v ClusterView,
+) -> BTreeMap<String, &'v KnownServer> {
+    let mut servers = BTreeMap::new();
+    for server in &view.servers {
+        servers.insert(host_label(&server.name), server);
+    }
+    for line in members.servers() {
+        if let Some(server) = line_of(line).holder(&view.servers) {
+            servers.insert(label_of(line).to_owned(), server);
+        }
+    }
+    servers
+}
+
 const CALL_MAX: Duration = Duration::from_secs(5);

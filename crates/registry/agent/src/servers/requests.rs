@@ -96,13 +96,17 @@ pub(super) struct ServerReport {
     pub(super) name: String,
     /// Its `bootstrap_expect`.
     pub(super) expected: Option<usize>,
+    /// Its `autopilot.min_quorum`, or 0.
+    pub(super) min_quorum: usize,
+    /// Whether it has `autopilot.cleanup_dead_servers = false`.
+    pub(super) keeps_dead_servers: bool,
     /// The names of the live servers that it knows.
     pub(super) live_servers: Vec<String>,
     /// The server lines of its member, if it has one.
     pub(super) lines: Option<String>,
     /// The member's status, if it runs.
     pub(super) status: Option<MemberStatus>,
-    /// The directory into which it has moved the data of an earlier member.
+    /// A directory which shows that it has joined an ensemble, or has left one.
     pub(super) old_data: Option<String>,
     /// While it has no member: an agent that is in its catalog, but that gossip has not found.
     pub(super) unreached_agent: Option<String>,
@@ -113,11 +117,6 @@ pub(super) struct ServerReport {
 impl ServerReport {
     pub(super) fn membership(&self) -> Option<Membership> {
         Membership::of_text(self.lines.as_ref()?.as_bytes(), false)
-    }
-
-    pub(super) fn is_leader(&self) -> bool {
-        let mode = self.status.as_ref().and_then(MemberStatus::mode);
-        mode == Some(member_status::ServerMode::Leader)
     }
 }
 

@@ -1,25 +1,18 @@
 //! Changes the members of the servers' ensemble through its log, and answers Consul's questions
 //! about them.
 
-use super::files::{find_server, label_of, name_of};
+use super::files::{label_of, line_of, line_text, lines_of, name_of};
 use super::member::EmbeddedMember;
-use super::renaming::{holder, lines_with, other_holder};
 use crate::store::ensemble::EnsembleError;
+use agent_core::servers::{MemberChange, ServerLines};
 use consul::acl::{AccessLevel, ResourceKind};
 use consul::{ApiRequest, ApiResponse, QuorumEndpoint};
 use member_status::MemberStatus;
 use quorate_client::{Client, Error, Reconfig};
 use serde_json::{Value, json};
-use wire::quorum::{Membership, PeerType, ServerSpec};
+use wire::quorum::{Membership, ServerSpec};
 
 impl EmbeddedMember {
-    /// Whether the member's line has a vote, and this server's name.
-    pub(super) fn is_named_voter(&self, status: &MemberStatus) -> bool {
-        let Some((members, id)) = membership_of(status).zip(status.id) else { return false };
-        members.is_voter(id)
-            && find_server(&members, &self.0.options.name).map(ServerSpec::id) == Some(id)
-    }
-
     /// Whether this server belongs to an ensemble.
     pub(crate) fn has_members(&self) -> bool {
         self.report().lines.is_some()
@@ -27,60 +20,36 @@ impl EmbeddedMember {
 
     /// Adds a new server without a vote. It asks for one when it has caught up.
     pub(super) async fn add_observer(&self, name: &str) -> Result<(), EnsembleError> {
-        let (client, members) = self.read_members().await?;
-        if find_server(&members, name).is_some() {
-            return Ok(());
-        }
-        let id = next_member_id(&client, &members).await?;
-        set_member(&client, &members, id, name, PeerType::Observer).await?;
-        tracing::info!(name, id, "added a server");
-        Ok(())
-    }
-
-    /// Makes this member a voter under this server's name. The next round retries after a failure.
-    pub(super) async fn update_own_line(&self, id: i64) {
-        let name = &self.0.options.name;
-        let update = async {
-            let (client, members) = self.read_members().await?;
-            let Some(own) = members.server(id) else { return Ok(()) };
-            if name_of(own) != *name && other_holder(own, name, &self.view()).is_some() {
-                return Ok(());
-            }
-            set_member(&client, &members, id, name, PeerType::Participant).await
-        };
-        if let Err(error) = update.await {
-            tracing::debug!(%error, "this server cannot update its server line yet");
-        }
+        let count = count_addition(&self.0.ensemble.connected_client().await?).await?;
+        self.change_members(&MemberChange::Add { name: name.to_owned(), count }).await
     }
 
     /// Gives up this server's vote, unless it is the only one.
     pub(crate) async fn leave(&self) {
         self.stop_supervising().await;
         let Some(id) = self.member_id() else { return };
-        if let Err(error) = self.remove_member(|members| members.server(id)).await {
+        if let Err(error) = self.change_members(&MemberChange::Remove(id)).await {
             tracing::warn!(%error, "this server leaves, but remains a voter");
         }
     }
 
     /// Removes a server's member, unless it has none, or the member runs under a new name.
     pub(crate) async fn remove_server(&self, name: &str) -> Result<(), EnsembleError> {
-        let view = self.view();
-        let is_not_renamed = |line: &&ServerSpec| other_holder(line, name, &view).is_none();
-        self.remove_member(|members| find_server(members, name).filter(is_not_renamed)).await
+        self.change_members(&MemberChange::RemoveNamed(name.to_owned())).await
     }
 
-    async fn remove_member(
-        &self,
-        select: impl FnOnce(&Membership) -> Option<&ServerSpec>,
-    ) -> Result<(), EnsembleError> {
+    /// Fails if another change is made at the same time.
+    pub(super) async fn change_members(&self, change: &MemberChange) -> Result<(), EnsembleError> {
         let (client, members) = self.read_members().await?;
-        let Some(server) = select(&members) else { return Ok(()) };
-        if members.voters().eq([server.id()]) {
-            return Err(refusal("the only voter cannot be removed"));
-        }
-        let leaving = Some(server.id().to_string());
-        reconfigure(&client, &members, Reconfig { leaving, ..Reconfig::default() }).await?;
-        tracing::info!(name = name_of(server), "removed a server");
+        let current = lines_of(&members);
+        let Some(next) = change.apply(&current, &self.view().servers).map_err(refusal)? else {
+            return Ok(());
+        };
+        // The request lists all members, because a line that joins would need a client port.
+        let members = Some(Vec::from_iter(next.members.iter().map(line_text)).join(","));
+        let from_version = Some(current.version);
+        client.reconfig(Reconfig { members, from_version, ..Reconfig::default() }).await?;
+        log_change(change, &current);
         Ok(())
     }
 
@@ -163,10 +132,10 @@ impl EmbeddedMember {
             return Err(refusal("the peer was not found in the Raft configuration: give its id"));
         };
         // A server that runs would only join again.
-        if holder(server, &self.view()).is_some() {
+        if line_of(server).holder(&self.view().servers).is_some() {
             return Err(refusal("that server is running: run `quorate agent leave` there"));
         }
-        self.remove_member(|members| members.server(server.id())).await
+        self.change_members(&MemberChange::Remove(server.id())).await
     }
 
     pub(super) fn authorize(
@@ -190,40 +159,26 @@ fn leader_id(status: &MemberStatus) -> Option<i64> {
     Some(status.elections.last()?.leader)
 }
 
-/// Adds a member, or changes its line. The request lists all members, because a line that joins
-/// would need a client port.
-async fn set_member(
-    client: &Client,
-    members: &Membership,
-    id: i64,
-    name: &str,
-    role: PeerType,
-) -> Result<(), EnsembleError> {
-    let lines = lines_with(members, id, name, role);
-    let change = Reconfig { members: Some(lines.join(",")), ..Reconfig::default() };
-    reconfigure(client, members, change).await
+fn log_change(change: &MemberChange, before: &ServerLines) {
+    let name_of = |id: &i64| before.with_id(*id).map(|line| &line.name);
+    match change {
+        MemberChange::Add { name, .. } => tracing::info!(name, "added a server"),
+        MemberChange::Claim { id, name } => tracing::info!(name, id, "this server is a voter"),
+        MemberChange::Remove(id) => tracing::info!(name = name_of(id), "removed a server"),
+        MemberChange::RemoveNamed(name) => tracing::info!(name, "removed a server"),
+        MemberChange::RemoveDead { id, .. } => {
+            tracing::info!(name = name_of(id), "removed a dead server");
+        }
+    }
 }
 
-/// The change fails if another one has been made since `members` was read.
-async fn reconfigure(
-    client: &Client,
-    members: &Membership,
-    change: Reconfig,
-) -> Result<(), EnsembleError> {
-    client.reconfig(Reconfig { from_version: Some(members.version()), ..change }).await?;
-    Ok(())
-}
-
-/// Ids go round, so that a removed server that returns finds no other one under its id.
-async fn next_member_id(client: &Client, members: &Membership) -> Result<i64, EnsembleError> {
+/// Returns the number of attempts to add a server, including this one.
+async fn count_addition(client: &Client) -> Result<i64, EnsembleError> {
     match client.create(MEMBER_COUNTER, "").await {
         Ok(_) | Err(Error::NodeExists) => {}
         Err(error) => return Err(error.into()),
     }
-    let count = i64::from(client.set(MEMBER_COUNTER, "", None).await?.version);
-    let mut ids = (0..MEMBER_ID_MAX).map(|step| (FOUNDERS_MAX + count + step) % MEMBER_ID_MAX + 1);
-    ids.find(|id| members.server(*id).is_none())
-        .ok_or_else(|| refusal("there are too many servers"))
+    Ok(client.set(MEMBER_COUNTER, "", None).await?.version.into())
 }
 
 fn refusal(text: &str) -> EnsembleError {
@@ -232,7 +187,3 @@ fn refusal(text: &str) -> EnsembleError {
 
 /// Its version counts the servers that have been added.
 const MEMBER_COUNTER: &str = "/added-servers";
-/// A session's id has 8 bits for its member.
-const MEMBER_ID_MAX: i64 = 255;
-/// The first added server gets an id above those of any usual number of founders.
-const FOUNDERS_MAX: i64 = 8;

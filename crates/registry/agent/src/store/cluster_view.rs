@@ -19,6 +19,8 @@ use std::time::Duration;
 use swim::MemberLiveness;
 use tokio::sync::watch;
 
+pub(crate) use agent_core::servers::KnownServer;
+
 /// The current view.
 pub(crate) type ClusterWatch = watch::Receiver<Arc<ClusterView>>;
 
@@ -33,36 +35,6 @@ pub(crate) struct ClusterView {
     pub(crate) unsupported_agent: Option<String>,
     /// The other agents that have an ensemble, including those that have left.
     pub(crate) other_store_users: Vec<StoreUser>,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct KnownServer {
-    pub(crate) name: String,
-    /// Its gossip port, at which it serves other agents.
-    pub(crate) address: SocketAddr,
-    pub(crate) raft_port: u16,
-    pub(crate) is_alive: bool,
-    /// Whether it has belonged to an ensemble.
-    pub(crate) is_member: bool,
-    /// The id of the member in its data directory.
-    pub(crate) member_id: Option<i64>,
-    /// The identity of its ensemble, while it serves keys from it.
-    pub(crate) serves_in: Option<String>,
-}
-
-#[cfg(test)]
-impl KnownServer {
-    pub(crate) fn live_member(name: &str, member_id: Option<i64>) -> KnownServer {
-        KnownServer {
-            name: name.to_owned(),
-            address: ([127, 0, 0, 1], 8301).into(),
-            raft_port: 8300,
-            is_alive: true,
-            is_member: true,
-            member_id,
-            serves_in: None,
-        }
-    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

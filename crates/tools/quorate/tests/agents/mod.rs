@@ -11,6 +11,7 @@ mod memory;
 mod moves;
 mod operator;
 mod renames;
+mod replacements;
 mod safe_defaults;
 mod servers;
 mod snapshots;

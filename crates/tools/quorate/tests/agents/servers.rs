@@ -221,7 +221,8 @@ fn a_server_at_a_new_address_finds_its_clients() {
 
 #[test]
 fn servers_are_added_replaced_moved_and_removed() {
-    let mut first = new_server("s1", 1, KEY);
+    let mut first =
+        new_server("s1", 1, &format!("{KEY}autopilot {{ cleanup_dead_servers = false }}"));
     first.start();
     has_voters(&first, &["s1"]);
     first.put("kv/a", "kept");

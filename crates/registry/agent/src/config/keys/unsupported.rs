@@ -39,7 +39,11 @@ pub(super) const KEYS: &[KeySpec] = &[
     ignored_key("read_replica non_voting_server",
         NO_RAFT_SETTING).with_switch("read-replica non-voting-server").with_quiet_values("false"),
     ignored_key("raft_protocol", NO_RAFT_SETTING).with_flag("raft-protocol"),
-    ignored_key("autopilot performance rpc raft_boltdb raft_logstore raft_snapshot_interval \
+    ignored_key("autopilot.last_contact_threshold autopilot.max_trailing_logs \
+        autopilot.server_stabilization_time autopilot.redundancy_zone_tag \
+        autopilot.disable_upgrade_migration autopilot.upgrade_version_tag",
+        "every server votes as soon as it has caught up").with_quiet_values("false"),
+    ignored_key("performance rpc raft_boltdb raft_logstore raft_snapshot_interval \
         raft_snapshot_threshold raft_trailing_logs raft_prevote_disabled server_name \
         server_rejoin_age_max snapshot_agent",
         NO_RAFT_SETTING),

@@ -46,6 +46,9 @@ impl AgentOptions {
             runs_programs: config.allows_script_checks(),
             bridges: config.quorate.bridges.iter().map(bridge).collect::<Result<_, _>>()?,
             ensemble: config.quorate.ensemble.clone(),
+            cleanup_dead_servers: config
+                .cleanup_dead_servers
+                .unwrap_or(defaults.cleanup_dead_servers),
             config,
             ..defaults
         })
