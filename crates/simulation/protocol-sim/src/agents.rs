@@ -6,7 +6,8 @@
 //! starts under a name that is in use, and an operator prunes a failed agent. Last, two other
 //! datacenters with ACLs go through faults and changes of their configuration, and a
 //! fourth through changes of the tokens in its ensemble. One of its agents gets them from the others,
-//! as from servers. In a fifth, agents keep their sessions while their servers fail.
+//! as from servers. In a fifth, agents keep their sessions while their servers fail. In several
+//! more, [servers come and go](simulate_servers).
 //!
 //! | invariant | meaning |
 //! |---|---|
@@ -28,6 +29,10 @@
 //! | `token.write`, `token.convergence` | valid changes are accepted, and reach every agent |
 //! | `forward.secret` | a server sends no token's secret to an agent |
 //! | `forward.early`, `forward.late` | an agent that forwards counts as connected while it runs, whichever servers fail, and not for long after it stops |
+//! | `servers.founding` | only one ensemble is founded, by the expected number of servers |
+//! | `servers.aside` | no server sets aside the only copy of the data, or a disk whose vote counts |
+//! | `servers.removal` | only an operator removes a voter, or the leader if the voter is out of sync, the expected number of others are in sync, and the settings permit it |
+//! | `servers.convergence` | every server comes to vote under its name, and no dead one remains that may be removed |
 //! | `catalog.none` | a response omits no service that the token may read, also on an agent that has lost its data |
 //! | `catalog.founding` | the agents of a new cluster come to answer queries |
 //!
@@ -40,9 +45,11 @@ mod clients;
 mod forwarding_run;
 mod process;
 mod run;
+mod servers;
 mod sessions;
 mod token_model;
 mod token_run;
 
 pub use process::{AgentProcess, TRACED_SERVICE, send_http_request, write_service_note};
 pub use run::{Coverage, SeedReport, simulate};
+pub use servers::simulate_servers;

@@ -1,9 +1,9 @@
 //! Seeded runs of whole agents.
 
-use protocol_sim::agents::{Coverage, simulate};
+use protocol_sim::agents::{Coverage, SeedReport, simulate, simulate_servers};
 use sim_kit::{CoverageCounters, RunContext, Trace, minimize_and_describe, seeds};
 
-fn run(range: std::ops::Range<u64>) -> Coverage {
+fn run(range: std::ops::Range<u64>, simulate: fn(RunContext) -> SeedReport) -> Coverage {
     let mut all = Coverage::default();
     seeds::for_each(range, |seed| {
         let report = simulate(RunContext::new(seed));
@@ -15,19 +15,26 @@ fn run(range: std::ops::Range<u64>) -> Coverage {
 
 #[test]
 fn some_seeds_pass() {
-    run(0..4);
+    run(0..4, simulate);
 }
 
 /// More seeds: `quorate sim agents`.
 #[test]
 #[ignore = "long"]
 fn agents_survive_faults() {
-    let all = run(0..24);
+    let all = run(0..24, simulate);
     let Coverage { restarts, guarded, external, ended, inherited, .. } = all;
     assert!(inherited > 1000, "{all}");
     assert!(all.without_catalog > 1000 && all.without_quorum > 500, "{all}");
     assert!(all.woken > 10_000 && all.server_changes > 200, "{all}");
     assert!(restarts > 50 && guarded > 50 && external > 300 && ended > 100, "{all}");
+}
+
+#[test]
+fn servers_come_and_go() {
+    let all = run(seeds::from_env("SERVERS", 200), simulate_servers);
+    assert!(all.dead_voters > 50 && all.rejoins > 50, "{all}");
+    assert!(all.withdrawals > 20 && all.write_crashes > 100, "{all}");
 }
 
 #[test]

@@ -6,6 +6,7 @@ use super::blocking_queries;
 use super::clients::{RegistryWorkload, query_registry};
 use super::forwarding_run::ForwardingRun;
 use super::process::{AgentProcess, send_http_request};
+use super::servers::{simulate_servers, trace_servers};
 use super::sessions::SessionStoreModel;
 use super::token_run::StoredTokenRun;
 use crate::gossip::host::{GossipProgram, HostStatus, address};
@@ -13,7 +14,9 @@ use crate::gossip::{GossipCluster, NotificationKind};
 use base::{Rng, Time};
 use registry::model::Status;
 use sim_kit::packets::PacketNet;
-use sim_kit::{Command, Fault, Simulation, Violation, fault_schedule};
+use sim_kit::{
+    Command, CoverageCounters, Fault, RunContext, Simulation, Trace, Violation, fault_schedule,
+};
 use std::fmt;
 use std::time::Duration;
 use swim::{Config, Input, MemberEvent};
@@ -48,11 +51,19 @@ pub struct Coverage {
     pub without_quorum: u64,
     /// How often an agent that forwards has moved to another server.
     pub server_changes: u64,
+    /// The number of dead voters that a leader has removed.
+    pub dead_voters: u64,
+    /// How often a server has set a member aside, and joined again.
+    pub rejoins: u64,
+    /// How often a server has given up a proposal of founders.
+    pub withdrawals: u64,
+    /// How often a server has crashed right after a file operation.
+    pub write_crashes: u64,
 }
 
-impl sim_kit::CoverageCounters for Coverage {
+impl CoverageCounters for Coverage {
     fn add(&mut self, other: &Coverage) {
-        sim_kit::add_fields!(self, other: runs faults restarts guarded external woken sessions ended inherited without_catalog without_quorum server_changes);
+        sim_kit::add_fields!(self, other: runs faults restarts guarded external woken sessions ended inherited without_catalog without_quorum server_changes dead_voters rejoins withdrawals write_crashes);
     }
 }
 
@@ -65,13 +76,16 @@ impl fmt::Display for Coverage {
         write!(f, "inherited defaults {inherited}, ")?;
         write!(f, "queries without a catalog {}, ", self.without_catalog)?;
         write!(f, "reads without a quorum {}, ", self.without_quorum)?;
-        write!(f, "changes of the server {}", self.server_changes)
+        write!(f, "changes of the server {}, ", self.server_changes)?;
+        write!(f, "dead voters removed {}, rejoins {}, ", self.dead_voters, self.rejoins)?;
+        write!(f, "withdrawn proposals {}, ", self.withdrawals)?;
+        write!(f, "crashes after a write {}", self.write_crashes)
     }
 }
 
 /// Performs a run.
 #[must_use]
-pub fn simulate(mut input: sim_kit::RunContext) -> SeedReport {
+pub fn simulate(mut input: RunContext) -> SeedReport {
     let mut rng = Rng::new(input.seed);
     // The last host is the twin: it has the same name as the third host.
     let agents = rng.between(4, 7) as usize;
@@ -99,10 +113,11 @@ pub fn simulate(mut input: sim_kit::RunContext) -> SeedReport {
         coverage,
     };
     let violation = simulation.run_phases(&mut input).err();
-    let AgentSimulation { mut rng, cluster, clients: workload, ensemble: model, coverage, .. } =
-        simulation;
+    let AgentSimulation {
+        mut rng, cluster, clients: workload, ensemble: model, mut coverage, ..
+    } = simulation;
     let (seed, mut trace) = (rng.next_u64(), cluster.trace);
-    let mut datacenters = CrossDatacenterDenyRun::new(seed, sim_kit::Trace::default());
+    let mut datacenters = CrossDatacenterDenyRun::new(seed, Trace::default());
     let violation = violation.or_else(|| {
         datacenters.run().err()?;
         // These agents have a clock of their own, so a trace shows them only if they fail.
@@ -111,7 +126,7 @@ pub fn simulate(mut input: sim_kit::RunContext) -> SeedReport {
         trace = traced.east.trace;
         violation
     });
-    let mut tokens = StoredTokenRun::new(seed, sim_kit::Trace::default());
+    let mut tokens = StoredTokenRun::new(seed, Trace::default());
     let violation = violation.or_else(|| {
         tokens.run().err()?;
         let mut traced = StoredTokenRun::new(seed, std::mem::take(&mut trace));
@@ -121,6 +136,7 @@ pub fn simulate(mut input: sim_kit::RunContext) -> SeedReport {
     });
     let mut forwarding = ForwardingRun::new(seed);
     let violation = violation.or_else(|| forwarding.run().err());
+    let violation = violation.or_else(|| run_servers(&mut rng, &mut trace, &mut coverage));
     let CrossDatacenterDenyRun { east, inherited_deny_count, .. } = datacenters;
     let (guarded, external) = (workload.guard_active_count, workload.external_service_count());
     let (sessions, ended) = (model.created, model.ended);
@@ -145,6 +161,20 @@ pub fn simulate(mut input: sim_kit::RunContext) -> SeedReport {
     )
 }
 
+/// These runs have clocks of their own, so the trace shows only one that fails.
+fn run_servers(rng: &mut Rng, trace: &mut Trace, coverage: &mut Coverage) -> Option<Violation> {
+    for _ in 0..SERVER_RUNS {
+        let seed = rng.next_u64();
+        let report = simulate_servers(RunContext::new(seed));
+        coverage.add(&report.counts);
+        if report.violation.is_some() {
+            *trace = trace_servers(seed, std::mem::take(trace));
+            return report.violation;
+        }
+    }
+    None
+}
+
 struct AgentSimulation {
     rng: Rng,
     cluster: GossipCluster<AgentProcess>,
@@ -161,7 +191,7 @@ struct AgentSimulation {
 type InvariantResult = Result<(), Violation>;
 
 impl AgentSimulation {
-    fn run_phases(&mut self, input: &mut sim_kit::RunContext) -> InvariantResult {
+    fn run_phases(&mut self, input: &mut RunContext) -> InvariantResult {
         let (begin, second) = (self.cluster.now + 3 * SECOND, SECOND.as_nanos() as u64);
         let mut plan = fault_schedule::draw(&mut self.rng, &FAULTS, 4 * second, 60 * second);
         input.filter_faults(&mut plan);
@@ -374,6 +404,7 @@ impl AgentSimulation {
 
 /// The index of the host whose name is duplicated by the last host (the twin).
 const DUPLICATED_HOST: usize = 2;
+const SERVER_RUNS: usize = 8;
 const SECOND: Duration = Duration::from_secs(1);
 /// The maximum duration of a fault. It exceeds the TTL of checks and the grace period of sessions.
 const LASTS_MAX: Duration = Duration::from_secs(35);
