@@ -22,22 +22,18 @@ impl EmbeddedMember {
     ) -> Result<Value, EnsembleError> {
         self.authorize(request, AccessLevel::Read)?;
         Ok(json!({
-            "CleanupDeadServers": self.cleans_up_dead_servers(),
+            "CleanupDeadServers": self.0.options.cleanup_dead_servers,
             "LastContactThreshold": consul::format_duration(ELECTION_TIMEOUT),
             // A server is healthy, and gets its vote, as soon as it has caught up.
             "MaxTrailingLogs": 0,
             "ServerStabilizationTime": "0s",
-            "MinQuorum": self.0.options.expected_founders().unwrap_or(0),
+            "MinQuorum": self.0.options.config.min_quorum.unwrap_or(0),
             "RedundancyZoneTag": "",
             "DisableUpgradeMigration": false,
             "UpgradeVersionTag": "",
             "CreateIndex": 0,
             "ModifyIndex": 0,
         }))
-    }
-
-    fn cleans_up_dead_servers(&self) -> bool {
-        false
     }
 
     /// `/v1/operator/autopilot/health`.

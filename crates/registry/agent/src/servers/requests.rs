@@ -118,6 +118,11 @@ impl ServerReport {
     pub(super) fn membership(&self) -> Option<Membership> {
         Membership::of_text(self.lines.as_ref()?.as_bytes(), false)
     }
+
+    pub(super) fn is_leader(&self) -> bool {
+        let mode = self.status.as_ref().and_then(MemberStatus::mode);
+        mode == Some(member_status::ServerMode::Leader)
+    }
 }
 
 impl ServerResponse {

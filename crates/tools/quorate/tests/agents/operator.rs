@@ -78,7 +78,8 @@ fn autopilot_and_the_metrics_follow_the_loss_of_servers() {
         assert_eq!(status(&client.get(path)), "403");
     }
     let configuration = json_body(&client.get("operator/autopilot/configuration?token=root"));
-    assert_eq!(configuration["MinQuorum"], 3);
+    assert_eq!(configuration["MinQuorum"], 0);
+    assert_eq!(configuration["CleanupDeadServers"], true);
     let health = json_body(&client.get(HEALTH));
     assert_eq!(health["FailureTolerance"], 1);
     let listed = health["Servers"].as_array().unwrap();
