@@ -219,7 +219,7 @@ fn authorize_operations(
     for (at, operation) in operations.iter().enumerate() {
         // As in Consul, a `get` of a key that the token may not read does not fail the transaction.
         // The result of that `get` is omitted instead.
-        if is_transaction && matches!(operation, Operation::Get(_)) {
+        if is_transaction && matches!(operation, Operation::Get(_) | Operation::GetOrEmpty(_)) {
             continue;
         }
         let Err(rejection) = authorize(operation, permissions, agent_info) else { continue };
@@ -247,6 +247,7 @@ fn authorize(
             permissions.require_access(ResourceKind::Key, AccessLevel::Write, key)
         }
         Operation::Get(key)
+        | Operation::GetOrEmpty(key)
         | Operation::CheckIndex(key, _)
         | Operation::CheckSession(key, _)
         | Operation::CheckAbsent(key) => {

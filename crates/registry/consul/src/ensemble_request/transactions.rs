@@ -109,6 +109,7 @@ fn parse_operation(
         "lock" => Operation::Lock { key, value, flags, session },
         "unlock" => Operation::Unlock { key, value, flags, session },
         "get" => Operation::Get(key),
+        "get-or-empty" => Operation::GetOrEmpty(key),
         "get-tree" => Operation::List(key),
         "check-index" => Operation::CheckIndex(key, index),
         "check-session" => Operation::CheckSession(key, session),
@@ -145,4 +146,4 @@ impl EnsembleRequest {
 /// The HTTP status of a transaction that was not applied.
 const CONFLICT: u16 = 409;
 /// The maximum number of operations in a transaction, as in Consul.
-const OPERATIONS_MAX: usize = 64;
+const OPERATIONS_MAX: usize = 128;

@@ -39,6 +39,10 @@ impl PlanBuilder<'_> {
                 }
                 None => fail_precondition(format!("key {key:?} doesn't exist")),
             },
+            Operation::GetOrEmpty(key) => {
+                let empty = || KeyValueEntry { key: key.clone(), ..KeyValueEntry::default() };
+                Ok(vec![self.current_entry(key)?.unwrap_or_else(empty)])
+            }
             Operation::List(prefix) => self.list_prefix(prefix),
             Operation::Names(prefix) => {
                 names.extend(self.listable_names(prefix)?);

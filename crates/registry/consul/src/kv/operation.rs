@@ -44,6 +44,8 @@ pub enum Operation {
     },
     /// Reads a key.
     Get(String),
+    /// Reads a key. A missing key gives an entry without a value, whose indexes are 0.
+    GetOrEmpty(String),
     /// Reads all keys with a prefix.
     List(String),
     /// Reads only the names of the keys with a prefix.
@@ -98,6 +100,7 @@ impl Operation {
             | Operation::Free { .. }
             | Operation::Restore(_) => true,
             Operation::Get(_)
+            | Operation::GetOrEmpty(_)
             | Operation::List(_)
             | Operation::Names(_)
             | Operation::CheckIndex(..)

@@ -277,8 +277,12 @@ fn keys_and_sessions_are_protected() {
         .collect();
     let outcome = TxnOutcome { names, entries, ..TxnOutcome::default() };
     let list = |target| text(&read("GET", target, "").unwrap().outcome_response(outcome.clone()));
-    let get = read("PUT", "/v1/txn", r#"[{"KV":{"Verb":"get","Key":"x"}}]"#).unwrap();
-    assert_eq!(text(&get.outcome_response(outcome.clone())).matches("\"Key\"").count(), 1);
+    for body in
+        [r#"[{"KV":{"Verb":"get","Key":"x"}}]"#, r#"[{"KV":{"Verb":"get-or-empty","Key":"x"}}]"#]
+    {
+        let get = read("PUT", "/v1/txn", body).unwrap();
+        assert_eq!(text(&get.outcome_response(outcome.clone())).matches("\"Key\"").count(), 1);
+    }
     assert_eq!(list("/v1/kv/?keys"), r#"["r1"]"#);
     assert_eq!(list("/v1/kv/?recurse").matches("\"Key\"").count(), 1);
 }

@@ -105,8 +105,16 @@ fn invalid_requests_are_rejected() {
         let (found, why) = refused(method, target, body);
         assert!(found == status && why.starts_with(start), "{method} {target}: {found} {why}");
     }
-    let many = format!("[{}]", vec!["{}"; 65].join(","));
-    assert_eq!(refused("PUT", "/v1/txn", &many).0, 413);
+}
+
+#[test]
+fn a_transaction_has_up_to_128_operations() {
+    let get = r#"{"KV":{"Verb":"get-or-empty","Key":"a"}}"#;
+    let body = |count| format!("[{}]", vec![get; count].join(","));
+    let expected = vec![Operation::GetOrEmpty("a".into()); 128];
+    assert_eq!(operations("PUT", "/v1/txn", &body(128)), expected);
+    let text = "Transaction contains too many operations (129 > 128)";
+    assert_eq!(refused("PUT", "/v1/txn", &body(129)), (413, text.to_owned()));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Tests of the semantics of operations, run sequentially.
 
 use super::{Tree, keys, lock, run, set, unlock};
-use crate::kv::{Operation, OperationError, TxnOutcome};
+use crate::kv::{KeyValueEntry, Operation, OperationError, TxnOutcome};
 use std::time::Duration;
 
 fn why(outcome: &TxnOutcome) -> String {
@@ -20,6 +20,17 @@ fn a_value_is_read_as_it_was_written() {
     assert_eq!((&read.entries[0].value[..], read.index), (&b"1"[..], index));
     run(&mut tree, &[set("a/b", "1")]);
     assert_eq!(tree.transaction, index, "what is the same is not written");
+}
+
+#[test]
+fn get_or_empty_does_not_fail_a_transaction() {
+    let mut tree = Tree::new(&[]);
+    let get = Operation::GetOrEmpty("a/b".into());
+    let outcome = run(&mut tree, &[get.clone(), set("a/b", "1"), get.clone()]);
+    let empty = KeyValueEntry { key: "a/b".into(), ..KeyValueEntry::default() };
+    assert_eq!(outcome.entries[0], empty);
+    assert_eq!(outcome.entries[2].value, "1");
+    assert_eq!(run(&mut tree, &[get]).entries, outcome.entries[2..]);
 }
 
 #[test]
