@@ -59,12 +59,14 @@ impl Policy {
         Policy(RESOURCES.iter().map(rule).collect())
     }
 
-    /// The policy of a Consul service identity: the token may register one service, and discover
-    /// all services.
+    /// The policy of a Consul service identity: the token may register one service and its sidecar
+    /// proxy, and discover all services.
     #[must_use]
     pub fn for_service_identity(name: &str) -> Policy {
         let mut policy = Policy::for_discovery();
-        policy.grant(ResourceKind::Service, NameMatch::Exact, name, AccessLevel::Write);
+        for name in [name, &format!("{name}-sidecar-proxy")] {
+            policy.grant(ResourceKind::Service, NameMatch::Exact, name, AccessLevel::Write);
+        }
         policy
     }
 

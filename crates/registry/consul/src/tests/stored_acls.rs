@@ -202,6 +202,9 @@ fn a_client_reads_back_what_it_has_written() {
     let writes =
         ["z", "a", "web"].map(|name| rules.allows(ResourceKind::Service, AccessLevel::Write, name));
     assert_eq!(writes, [true, false, true], "`a` is for another datacenter");
+    let writes = ["z-sidecar-proxy", "a-sidecar-proxy", "web-sidecar-proxy", "z-sidecar"]
+        .map(|name| rules.allows(ResourceKind::Service, AccessLevel::Write, name));
+    assert_eq!(writes, [true, false, true, false]);
 }
 
 #[test]
