@@ -59,6 +59,8 @@ pub(crate) struct ServiceJson<'a> {
     tagged_addresses: TaggedAddressesJson<'a>,
     meta: &'a StringMap,
     port: u16,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    ports: Vec<NamedPortJson<'a>>,
     #[serde(skip_serializing_if = "str::is_empty")]
     socket_path: &'a str,
     weights: WeightsJson,
@@ -84,6 +86,7 @@ impl<'a> ServiceJson<'a> {
             tagged_addresses: TaggedAddressesJson::new(instance),
             meta: &service.meta,
             port: service.port,
+            ports: NamedPortJson::of_service(service),
             socket_path: &service.socket_path,
             weights: WeightsJson::new(service),
             enable_tag_override: service.enable_tag_override,
@@ -100,6 +103,24 @@ impl<'a> ServiceJson<'a> {
         datacenter: &'a str,
     ) -> ServiceJson<'a> {
         ServiceJson { datacenter: Some(datacenter), ..ServiceJson::new(instance) }
+    }
+}
+
+/// One of several ports of an instance.
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct NamedPortJson<'a> {
+    name: &'a str,
+    port: u16,
+    default: bool,
+}
+
+impl<'a> NamedPortJson<'a> {
+    fn of_service(service: &'a ServiceInstance) -> Vec<NamedPortJson<'a>> {
+        let ports = service.named_ports.iter().flatten();
+        ports
+            .map(|it| NamedPortJson { name: &it.name, port: it.port, default: it.is_default })
+            .collect()
     }
 }
 
@@ -124,6 +145,8 @@ pub(crate) struct ServiceNodeJson<'a> {
     service_weights: WeightsJson,
     service_meta: &'a StringMap,
     service_port: u16,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    service_ports: Vec<NamedPortJson<'a>>,
     service_socket_path: &'a str,
     service_enable_tag_override: bool,
     create_index: u64,
@@ -149,6 +172,7 @@ impl<'a> ServiceNodeJson<'a> {
             service_weights: WeightsJson::new(service),
             service_meta: &service.meta,
             service_port: service.port,
+            service_ports: NamedPortJson::of_service(service),
             service_socket_path: &service.socket_path,
             service_enable_tag_override: service.enable_tag_override,
             create_index: instance.created,

@@ -48,6 +48,7 @@ mod options;
 mod registration;
 mod rejection;
 mod routes;
+mod service_ports;
 mod snapshot;
 mod unsupported;
 

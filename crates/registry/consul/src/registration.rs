@@ -9,6 +9,7 @@ use crate::check_definition;
 use crate::contract::{ApiResponse, ResponseOrWait, SideEffect};
 use crate::options::parse_bool_parameter;
 use crate::rejection::HttpRejection;
+use crate::service_ports::take_ports;
 use bytes::Bytes;
 use health::{CheckDefinition, CheckKind};
 use registry::model::{
@@ -163,11 +164,13 @@ pub(crate) fn parse_service_fields(
             return Err(HttpRejection::bad_request(text));
         }
     }
+    let (port, named_ports) = take_ports(fields)?;
     let service = ServiceInstance {
         name: String::new(),
         tags: fields.take_strings("Tags")?,
         address: fields.take_string("Address")?,
-        port: fields.take_number("Port")?,
+        port,
+        named_ports,
         tagged_addresses: fields.take_endpoints("TaggedAddresses")?,
         meta: fields.take_string_map("Meta")?,
         weights: parse_weights(fields)?,

@@ -1,6 +1,7 @@
 //! Tests that send requests to one agent and check the responses.
 
 mod access;
+mod named_ports;
 mod reading;
 mod snapshots;
 mod stored;

@@ -17,8 +17,8 @@ pub(crate) enum LookupTarget {
     NameServer,
     /// An empty non-terminal: a name that has no records itself, but has other names below it.
     EmptyNonTerminal,
-    /// The instances of a service, optionally only those with a tag. Both are in lowercase.
-    Service { name: String, tag: Option<String> },
+    /// The instances of a service.
+    Service(ServiceQuestion),
     /// A host, by its lowercase name.
     Node(String),
     /// An address that the name itself encodes.
@@ -29,6 +29,16 @@ pub(crate) enum LookupTarget {
     OtherDatacenter(String),
     /// A name that cannot exist.
     Nothing,
+}
+
+/// Which instances a name asks for. All texts are in lowercase.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ServiceQuestion {
+    pub name: String,
+    /// Only the instances with this tag.
+    pub tag: Option<String>,
+    /// Only the instances with a port of this name. SRV records then have that port.
+    pub port_name: Option<String>,
 }
 
 /// A name that this server is responsible for.
@@ -85,7 +95,11 @@ fn parse_name_in_domain(labels: &[&[u8]], datacenter: &str) -> LookupTarget {
     let keyword = |label: &&[u8]| KEYWORDS.into_iter().find(|keyword| label_equals(label, keyword));
     let divided = labels.iter().enumerate().rev().find_map(|(at, l)| Some((at, keyword(l)?)));
     let Some((at, keyword)) = divided else { return parse_without_keyword(labels, datacenter) };
-    let (before, behind) = (&labels[..at], &labels[at + 1..]);
+    let before = &labels[..at];
+    let (port_name, behind) = split_port_name(&labels[at + 1..]);
+    if port_name.is_some() && keyword != "service" {
+        return LookupTarget::Nothing;
+    }
     match parse_datacenter_labels(behind, datacenter) {
         // An `addr` name resolves the same way in every datacenter.
         DatacenterMatch::Elsewhere if keyword != "addr" => return remote_datacenter_name(behind),
@@ -94,12 +108,21 @@ fn parse_name_in_domain(labels: &[&[u8]], datacenter: &str) -> LookupTarget {
     }
     match (keyword, before) {
         (_, []) => LookupTarget::EmptyNonTerminal,
-        ("service", _) => parse_service_labels(before),
+        ("service", _) => parse_service_labels(before, port_name),
         ("node", _) => join_labels(before).map_or(LookupTarget::Nothing, LookupTarget::Node),
         (_, [digits]) => {
             parse_hex_address(digits).map_or(LookupTarget::Nothing, LookupTarget::Address)
         }
         _ => LookupTarget::Nothing,
+    }
+}
+
+/// Separates `NAME.port` from the labels of the datacenter. Either may come first.
+fn split_port_name<'a>(labels: &'a [&'a [u8]]) -> (Option<&'a [u8]>, &'a [&'a [u8]]) {
+    match labels {
+        [name, keyword, rest @ ..] if label_equals(keyword, "port") => (Some(name), rest),
+        [rest @ .., name, keyword] if label_equals(keyword, "port") => (Some(name), rest),
+        _ => (None, labels),
     }
 }
 
@@ -116,7 +139,7 @@ fn parse_without_keyword(labels: &[&[u8]], datacenter: &str) -> LookupTarget {
         [label] if label_equals(label, "ns") => LookupTarget::NameServer,
         [[b'_', ..], [b'_', ..], behind @ ..] => {
             match parse_datacenter_labels(behind, datacenter) {
-                DatacenterMatch::Here => parse_service_labels(&labels[..2]),
+                DatacenterMatch::Here => parse_service_labels(&labels[..2], None),
                 DatacenterMatch::Elsewhere => remote_datacenter_name(behind),
                 DatacenterMatch::Nowhere => LookupTarget::Nothing,
             }
@@ -131,13 +154,31 @@ fn parse_without_keyword(labels: &[&[u8]], datacenter: &str) -> LookupTarget {
             LookupTarget::EmptyNonTerminal
         }
         [_, dc] if label_equals(dc, "dc") => remote_datacenter_name(labels),
+        _ if is_suffix_with_port(labels) => LookupTarget::EmptyNonTerminal,
         _ => LookupTarget::Nothing,
+    }
+}
+
+/// Whether a name that asks for a named port can end with these labels. Some resolvers query each
+/// suffix in turn, and stop at the first that does not exist.
+fn is_suffix_with_port(labels: &[&[u8]]) -> bool {
+    let rest = match labels {
+        [keyword, rest @ ..] if label_equals(keyword, "port") => rest,
+        _ => match split_port_name(labels) {
+            (Some(_), rest) => rest,
+            (None, _) => return false,
+        },
+    };
+    match rest {
+        [] | [_] => true,
+        [_, keyword] => label_equals(keyword, "dc"),
+        _ => false,
     }
 }
 
 /// Parses `SERVICE`, `TAG.SERVICE`, or `_SERVICE._TAG` as in RFC 2782. The protocols `_tcp` and
 /// `_udp` do not count as tags.
-fn parse_service_labels(labels: &[&[u8]]) -> LookupTarget {
+fn parse_service_labels(labels: &[&[u8]], port_name: Option<&[u8]>) -> LookupTarget {
     let (name, tag) = match labels {
         [[b'_', name @ ..], [b'_', tag @ ..]] if !name.is_empty() => {
             let is_protocol = label_equals(tag, "tcp") || label_equals(tag, "udp");
@@ -150,8 +191,11 @@ fn parse_service_labels(labels: &[&[u8]]) -> LookupTarget {
         [tag @ .., name] => (join_labels(&[name]), join_labels(tag).map(Some)),
         [] => (None, None),
     };
-    match (name, tag) {
-        (Some(name), Some(tag)) => LookupTarget::Service { name, tag },
+    let port_name = port_name.map_or(Some(None), |label| join_labels(&[label]).map(Some));
+    match (name, tag, port_name) {
+        (Some(name), Some(tag), Some(port_name)) => {
+            LookupTarget::Service(ServiceQuestion { name, tag, port_name })
+        }
         _ => LookupTarget::Nothing,
     }
 }

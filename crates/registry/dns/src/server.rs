@@ -189,7 +189,7 @@ impl NameServer {
         let can_answer = context.registry.has_catalog()
             && self.access.as_ref().is_none_or(|visibility| visibility.is_known());
         let result = match question.target {
-            LookupTarget::Reverse(_) | LookupTarget::Node(_) | LookupTarget::Service { .. }
+            LookupTarget::Reverse(_) | LookupTarget::Node(_) | LookupTarget::Service(_)
                 if !can_answer =>
             {
                 return Rcode::Failed;
@@ -202,9 +202,7 @@ impl NameServer {
             LookupTarget::Address(address) => self.look_up_address(context, owner, address),
             LookupTarget::Reverse(address) => self.look_up_reverse(context, owner, address),
             LookupTarget::Node(name) => self.look_up_node(context, owner, &name),
-            LookupTarget::Service { name, tag } => {
-                self.look_up_service(context, zone, owner, &name, tag.as_deref())
-            }
+            LookupTarget::Service(service) => self.look_up_service(context, zone, owner, &service),
         };
         let rcode = match result {
             LookupResult::Exists => Rcode::NoError,

@@ -3,6 +3,7 @@
 
 use crate::index::HostLookupIndex;
 use crate::location::HostAddresses;
+use crate::question::ServiceQuestion;
 use crate::reply::{NameOffset, Section};
 use crate::server::{LookupResult, NameServer, QueryContext, ttl_seconds, txt_data};
 use crate::zone::Zone;
@@ -14,23 +15,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::iter;
 
 impl NameServer {
-    /// Writes the records of a service's instances. If a tag is given, only the instances with that
-    /// tag are included.
+    /// Writes the records of the instances that match the question.
     pub(crate) fn look_up_service(
         &mut self,
         context: &mut QueryContext<'_>,
         zone: usize,
         owner: NameOffset,
-        name: &str,
-        tag: Option<&str>,
+        question: &ServiceQuestion,
     ) -> LookupResult {
-        let view = context.registry.service(name);
-        let has_tag = |instance: &InstanceView| {
+        let (tag, port_name) = (question.tag.as_deref(), question.port_name.as_deref());
+        let view = context.registry.service(&question.name);
+        let is_match = |instance: &InstanceView| {
             let mut tags = instance.service.tags.iter();
             tag.is_none_or(|tag| tags.any(|other| other.eq_ignore_ascii_case(tag)))
+                && port_number(instance, port_name).is_some()
                 && self.allows(&instance.node.name, Some(&instance.service.name))
         };
-        if !view.instances.iter().any(|listed| has_tag(&listed.instance)) {
+        if !view.instances.iter().any(|listed| is_match(&listed.instance)) {
             return if is_empty_non_terminal(&view, tag) {
                 LookupResult::Exists
             } else {
@@ -38,12 +39,12 @@ impl NameServer {
             };
         }
         let offered =
-            view.offered_instances().filter(|instance| has_tag(instance) && has_port(instance));
+            view.offered_instances().filter(|instance| is_match(instance) && has_port(instance));
         let is_wanted = |it: &&InstanceView| !self.settings.only_passing || it.passes_own_checks();
         let offered: Vec<&InstanceView> = offered.filter(is_wanted).collect();
         let ttl = ttl_seconds(self.settings.ttl_for_service(&view.name));
         let result = if context.kind == SRV {
-            self.write_srv_records(context, zone, owner, ttl, offered);
+            self.write_srv_records(context, zone, owner, ttl, offered, port_name);
             LookupResult::Exists
         } else {
             self.write_address_records(context, owner, ttl, offered)
@@ -100,11 +101,12 @@ impl NameServer {
         owner: NameOffset,
         ttl: u32,
         offered: Vec<&InstanceView>,
+        port_name: Option<&str>,
     ) {
         let zone = &self.zones[zone];
         let (mut seen, mut places) = (BTreeSet::new(), BTreeMap::new());
         for instance in lazy_shuffle(&mut self.rng, offered) {
-            let port = instance.service.port;
+            let Some(port) = port_number(instance, port_name) else { continue };
             let target = srv_target(zone, &mut self.index, context.registry, instance);
             let Some((target, place)) = target else { continue };
             if seen.contains(&(port, target.clone())) {
@@ -169,6 +171,13 @@ fn is_empty_non_terminal(service: &ServiceView, tag: Option<&str>) -> bool {
 /// with neither a port nor a socket path counts as reachable, since it may use a well-known port.
 fn has_port(instance: &InstanceView) -> bool {
     instance.service.port != 0 || instance.service.socket_path.is_empty()
+}
+
+/// The instance's port with this name, or its default port if there is no name.
+fn port_number(instance: &InstanceView, name: Option<&str>) -> Option<u16> {
+    let Some(name) = name else { return Some(instance.service.port) };
+    let mut ports = instance.service.named_ports.iter().flatten();
+    ports.find(|named| named.name.eq_ignore_ascii_case(name)).map(|named| named.port)
 }
 
 /// The SRV weight of an instance.

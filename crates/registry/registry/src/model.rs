@@ -137,6 +137,24 @@ pub struct ServiceInstance {
     /// The service kind, using Consul's names; empty for an ordinary service.
     #[n(9)]
     pub kind: String,
+    /// Its ports by name, if it has named them. `port` is then the default one, which is all that
+    /// older agents read.
+    #[n(10)]
+    pub named_ports: Option<Vec<NamedPort>>,
+}
+
+/// One of several ports of an instance.
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Encode, Decode)]
+pub struct NamedPort {
+    /// The name, which is unique within the instance.
+    #[n(0)]
+    pub name: String,
+    /// The port's number.
+    #[n(1)]
+    pub port: u16,
+    /// Whether clients that name no port get this one.
+    #[n(2)]
+    pub is_default: bool,
 }
 
 /// An address with a port.
@@ -297,6 +315,12 @@ mod tests {
         bytes[0] += 1;
         bytes.push(0x07);
         assert_eq!(minicbor::decode::<Check>(&bytes).expect("one more"), check);
+    }
+
+    #[test]
+    fn an_instance_without_named_ports_is_encoded_as_before_they_existed() {
+        let bytes = minicbor::to_vec(ServiceInstance::default()).expect("memory never fails");
+        assert_eq!(bytes[0], 0x8a, "an array of ten");
     }
 
     #[test]

@@ -164,6 +164,10 @@ fn convert_value(
         FieldKind::Choice(names) => names[field.choice_index(names)?].into(),
         FieldKind::Meta => parse_string_map(field, validate_metadata_entry)?.into_iter().collect(),
         FieldKind::Object(schema) => convert_object(field, schema, warnings)?,
+        FieldKind::Objects(schema) => {
+            let items = field.items().into_iter();
+            items.map(|item| convert_object(&item, schema, warnings)).collect::<Result<_, _>>()?
+        }
         FieldKind::Map(kind) => {
             let mut map = Map::new();
             for (name, member) in field.members()? {
@@ -204,6 +208,8 @@ pub(crate) enum FieldKind {
     Choice(&'static [&'static str]),
     Meta,
     Object(ObjectSchema),
+    /// A list of objects.
+    Objects(ObjectSchema),
     /// An object with arbitrary member names. All of its values have this kind.
     Map(&'static FieldKind),
     Checks,
@@ -240,7 +246,14 @@ const SERVICE_SCHEMA: ObjectSchema = &[
     ("check checks", FieldKind::Checks),
     ("connect proxy kind proxy_destination", FieldKind::Ignored("Quorate has no service mesh")),
     ("locality", FieldKind::Ignored("the agent does not route by region or zone")),
-    ("ports", FieldKind::Refused("an instance has one port; define a service for each")),
+    (
+        "ports",
+        FieldKind::Objects(&[
+            ("name", FieldKind::Text),
+            ("port", PORT),
+            ("default", FieldKind::Bool),
+        ]),
+    ),
     ("namespace partition", TENANCY),
     ("token", TOKEN),
 ];

@@ -199,6 +199,8 @@ pub(crate) const SERVICE_FIELDS: &[&str] = &[
     "TaggedAddresses",
     "Meta",
     "Port",
+    "Ports",
+    "SocketPath",
     "Weights",
     "EnableTagOverride",
 ];

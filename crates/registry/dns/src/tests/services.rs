@@ -3,7 +3,7 @@
 use super::fixture::{Fixture, query_of};
 use crate::{Settings, Transport};
 use expect_test::expect;
-use registry::model::{Endpoint, ServiceInstance, Status, Weights};
+use registry::model::{Endpoint, NamedPort, ServiceInstance, Status, Weights};
 use std::time::Duration;
 
 /// Two hosts with one instance of `web` each. One instance has a different address from its host.
@@ -66,6 +66,31 @@ fn srv_records_say_port_and_weight_and_come_with_addresses() {
         additional: 0a090002.addr.dc1.consul. 0 A 10.9.0.2
         additional: a.node.dc1.consul. 0 A 10.0.0.1
     "#]]);
+}
+
+#[test]
+fn a_name_may_ask_for_a_named_port() {
+    let metrics = NamedPort { name: "Metrics".into(), port: 9090, is_default: false };
+    let named_ports = Some(vec![metrics]);
+    let service =
+        ServiceInstance { name: "web".into(), port: 81, named_ports, ..ServiceInstance::default() };
+    let mut web = web().instance_with("a", service);
+    for name in [
+        "_web._tcp.service.metrics.port.consul",
+        "web.service.metrics.port.dc1.dc.consul",
+        "web.service.dc1.dc.metrics.port.consul",
+    ] {
+        let response = web.ask(&format!("{name} SRV"));
+        assert_eq!(response.matches(" 0 SRV ").count(), 1, "{response}");
+        assert!(response.contains("SRV 1 1 9090 a.node"), "{response}");
+        for (dot, _) in name.match_indices('.') {
+            let response = web.ask(&format!("{} A", &name[dot + 1..]));
+            assert!(response.starts_with("NOERROR"), "{response}");
+        }
+    }
+    for name in ["web.service.other.port.consul", "a.node.metrics.port.consul"] {
+        assert!(web.ask(&format!("{name} SRV")).starts_with("NXDOMAIN"), "{name}");
+    }
 }
 
 #[test]

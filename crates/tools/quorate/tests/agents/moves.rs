@@ -232,6 +232,27 @@ fn a_check_that_a_program_has_added_to_a_configured_service_is_taken_over() {
 }
 
 #[test]
+fn named_ports_and_a_socket_path_are_taken_over() {
+    let file = r#"service { name = "file", ports = [{ name = "a", port = 81, default = true }] }"#;
+    let mut agent = Agent::new("a", file);
+    std::fs::create_dir_all(agent.path("data/services")).unwrap();
+    let ports = r#""Ports":[{"Name":"a","Port":82,"Default":true}]"#;
+    let socket = r#""SocketPath":"/run/db.sock""#;
+    for (id, field) in [("web", ports), ("db", socket)] {
+        let saved = format!(r#"{{"Service":{{"ID":"{id}","Service":"{id}",{field}}}}}"#);
+        agent.write(&format!("data/services/{id}"), &saved);
+    }
+    for _ in 0..2 {
+        agent.start();
+        let services = agent.get("agent/services");
+        for text in [r#""Port":81,"Ports""#, &format!(r#""Port":82,{ports}"#), socket] {
+            assert!(services.contains(text), "{text}: {services}");
+        }
+        agent.stop(Signal::KILL);
+    }
+}
+
+#[test]
 fn a_ttl_check_is_taken_over_with_its_last_report() {
     let mut agent = Agent::new("a", "");
     std::fs::create_dir_all(agent.path("data/checks/state")).unwrap();

@@ -56,7 +56,7 @@ pub(super) struct ConsulHealthEntry {
     checks: Option<Vec<HealthEntryFields>>,
 }
 
-/// The fields of an entry's node, service or check that the bridge reads.
+/// The fields of an entry's node, service, named port or check that the bridge reads.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct HealthEntryFields {
@@ -67,6 +67,8 @@ struct HealthEntryFields {
     kind: String,
     address: String,
     port: i64,
+    ports: Option<Vec<HealthEntryFields>>,
+    default: bool,
     tags: Option<Vec<String>>,
     meta: Option<BTreeMap<String, String>>,
     weights: Option<BTreeMap<String, u16>>,
@@ -89,6 +91,9 @@ impl CatalogSnapshot {
             let weight =
                 |name| service.weights.as_ref().and_then(|it| it.get(name).copied()).unwrap_or(1);
             let weights = Weights { passing: weight("Passing"), warning: weight("Warning") };
+            // Some versions of Consul leave `Port` at 0 if the instance has named ports.
+            let default_port = service.ports.iter().flatten().find(|named| named.default);
+            let port = default_port.map_or(service.port, |named| named.port);
             let statuses =
                 checks.iter().flatten().map(|it| Status::from_name(&it.status).unwrap_or_default());
             let copied = CopiedInstance {
@@ -101,7 +106,7 @@ impl CatalogSnapshot {
                     name: service.service,
                     tags: service.tags.unwrap_or_default(),
                     address: service.address,
-                    port: service.port.try_into().unwrap_or(0),
+                    port: port.try_into().unwrap_or(0),
                     meta: service.meta.unwrap_or_default(),
                     weights,
                     ..ServiceInstance::default()
@@ -298,4 +303,22 @@ impl CatalogWrite {
 
 fn check_id(instance: &str) -> String {
     format!("bridge:{instance}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::CatalogSnapshot;
+    use consul::acl::TokenPermissions;
+    use serde_json::json;
+
+    #[test]
+    fn the_copy_of_an_instance_with_named_ports_has_the_default_one() {
+        let ports =
+            json!([{ "Name": "a", "Port": 1 }, { "Name": "b", "Port": 2, "Default": true }]);
+        let service = json!({ "ID": "web", "Service": "web", "Ports": ports });
+        let entries = json!([{ "Node": { "Node": "n" }, "Service": service }]);
+        let entries = serde_json::from_value(entries).unwrap();
+        let catalog = CatalogSnapshot::of_consul(entries, TokenPermissions::unrestricted());
+        assert_eq!(catalog.offered["n-consul"]["web"].service.port, 2);
+    }
 }
