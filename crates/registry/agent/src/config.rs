@@ -5,10 +5,10 @@
 //!    it again for a reload.
 //! 3. The caller logs the warnings, and supplies a default for each field that is `None`.
 //!
-//! Each of Consul's keys either works, or causes one warning that says why it has no effect. An
-//! unknown key is an error. A key is also an error if it requests a protection that the agent
-//! cannot provide. The table in `keys` defines the effect of each key, and the reference page is
-//! generated from that table.
+//! Each of Consul's keys either works, or causes one warning that says why it has no effect. A key
+//! is an error if it requests a protection that the agent cannot provide. The table in `keys`
+//! defines the effect of each key, and the reference page is generated from that table.
+//! `unknown_keys` decides on all others.
 //!
 //! [`parse_document`] reads any JSON or HCL 1 text, such as an ACL policy.
 //!
@@ -32,6 +32,7 @@ pub(crate) mod settings;
 mod slot;
 mod sockaddr;
 mod sources;
+mod unknown_keys;
 mod watches;
 
 pub use definitions::{DefinitionKind, ServiceOrCheckDefinition};

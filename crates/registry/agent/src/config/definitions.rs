@@ -244,7 +244,7 @@ const SERVICE_SCHEMA: ObjectSchema = &[
         ]),
     ),
     ("check checks", FieldKind::Checks),
-    ("connect proxy kind proxy_destination", FieldKind::Ignored("Quorate has no service mesh")),
+    ("ai connect proxy kind proxy_destination", FieldKind::Ignored("Quorate has no service mesh")),
     ("locality", FieldKind::Ignored("the agent does not route by region or zone")),
     (
         "ports",

@@ -6,12 +6,13 @@
 
 use crate::config::decode::ConfigField;
 use crate::config::keys::{self, KeySpec, KeySupportLevel};
-use crate::config::message::{ConfigDiagnostics, Error, unknown_name_message};
+use crate::config::message::{ConfigDiagnostics, Error};
 use crate::config::model::Config;
 use crate::config::network::HostEnvironment;
 use crate::config::rules;
 use crate::config::slot::ConfigDraft;
 use crate::config::sources::LoadedConfig;
+use crate::config::unknown_keys::report_unknown_key;
 use std::collections::BTreeSet;
 
 /// One occurrence of a key.
@@ -93,10 +94,7 @@ fn flatten_block<'a>(
         } else if keys::is_block(&field.key) {
             flatten_block(&field, out, diagnostics);
         } else {
-            let names = keys::all_keys().flat_map(KeySpec::names);
-            let blocks = |name: &'static str| [name, name.rsplit_once('.').map_or(name, |p| p.0)];
-            let reason = unknown_name_message("key", &field.key, &mut names.flat_map(blocks));
-            diagnostics.errors.push(field.message(&reason));
+            report_unknown_key(&field, diagnostics);
         }
     }
 }

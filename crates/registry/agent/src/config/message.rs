@@ -94,17 +94,24 @@ pub(crate) fn unknown_name_message(
     name: &str,
     known: &mut dyn Iterator<Item = &str>,
 ) -> String {
+    match similar_name(name, known) {
+        Some(other) => format!("unknown {what}; did you mean {other}?"),
+        None => format!("unknown {what}"),
+    }
+}
+
+/// The known name of which `name` is most likely a misspelling, or a copy in the wrong block.
+pub(crate) fn similar_name<'a>(
+    name: &str,
+    known: &mut dyn Iterator<Item = &'a str>,
+) -> Option<&'a str> {
     let name: String = name.to_ascii_lowercase().chars().take(NAME_LENGTH_MAX).collect();
     let distance = |other: &str| {
         let is_misplaced = other.rsplit('.').next() == name.rsplit('.').next();
         strsim::osa_distance(&name, other).min(if is_misplaced { 2 } else { usize::MAX })
     };
-    match known.map(|other| (distance(other), other)).min() {
-        Some((distance, other)) if distance <= 2 + name.len() / 10 => {
-            format!("unknown {what}; did you mean {other}?")
-        }
-        Some(_) | None => format!("unknown {what}"),
-    }
+    let (distance, other) = known.map(|other| (distance(other), other)).min()?;
+    (distance <= 2 + name.len() / 10).then_some(other)
 }
 
 /// How many characters of a name are compared to find a suggestion. The limit bounds the cost of

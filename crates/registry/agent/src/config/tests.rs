@@ -116,13 +116,72 @@ fn a_promise_of_security_is_kept_or_is_an_error() {
 }
 
 #[test]
+fn the_keys_of_current_consul_are_known() {
+    for (text, expected) in [
+        ("token_dirs = \"/run/secrets\"", "token_dirs"),
+        ("feature_gates { bootstrap { a = true } }", "feature_gates"),
+        ("service { name = \"a\" ai { role = \"mcp-server\" } }", "service.ai"),
+        ("tls { grpc { tls_ecdh_curves = \"X25519\" } }", "tls.grpc"),
+        ("tls { https { tls_ecdh_curves = \"X25519\" } }", "error tls.https.tls_ecdh_curves"),
+    ] {
+        assert_eq!(outcome(text), expected, "{text}");
+    }
+}
+
+#[test]
+fn an_unknown_key_that_is_harmless_gives_a_warning() {
+    for (text, key) in [
+        ("raft_batch_size = 3", "raft_batch_size"),
+        ("telemetri { prefix = \"a\" }", "telemetri"),
+        ("tracing { enabled = true, sampling = [{ rate = 1 }] }", "tracing"),
+        ("dns_config { weighted_answers = true }", "dns_config.weighted_answers"),
+    ] {
+        assert_eq!(outcome(text), key, "{text}");
+    }
+    let many: String = (0..1000).map(|number| format!("future_{number} = 1\n")).collect();
+    assert!(outcome(&many).starts_with("error future_200 "));
+}
+
+#[test]
+fn an_unknown_key_that_may_be_a_protection_is_an_error() {
+    for text in [
+        "encyrpt = \"a\"",
+        "gossip_encyrption_key = \"a\"",
+        "gossip_encyrpt = \"a\"",
+        "verifyIncomingConnections = true",
+        "alc { enabled = true }",
+        "tsl { defaults { a = true } }",
+        "acl { mode = \"closed\" }",
+        "tls { https { mutual = true } }",
+        "http_config { readonly = true }",
+        "ports { api = -1 }",
+        "quorate { login = \"a\" }",
+        "dns_config { require_login = true }",
+        "hardening { rpc = [{ verify_peers = true }] }",
+        "settings { server = true }",
+        "service { name = \"a\" probe { ttl = \"1s\" } }",
+    ] {
+        assert!(outcome(text).starts_with("error "), "{text}");
+    }
+}
+
+#[test]
+fn no_slip_in_a_key_with_an_effect_is_ignored() {
+    let effective = keys::all_keys().filter(|key| !matches!(key.effect, KeySupportLevel::Ignored));
+    for name in effective.flat_map(keys::KeySpec::names).filter(|name| !name.contains('.')) {
+        let text = format!("{}x{} = true", &name[..1], &name[2..]);
+        assert!(outcome(&text).starts_with("error "), "{text}");
+    }
+}
+
+#[test]
 fn messages_name_the_place_and_suggest_a_key() {
-    let error = load("retry_jion = []\nports {\n  htp = 1\n}\nonly_passing = true\nzzz = 1");
+    let error = load("retry_jion = []\nports {\n  htp = 1\n}\nonly_passing = true\nuse_mtls = 1");
     expect![[r#"
         a.hcl:1: retry_jion: unknown key; did you mean retry_join?
         a.hcl:3: ports.htp: unknown key; did you mean ports.http?
         a.hcl:5: only_passing: unknown key; did you mean dns_config.only_passing?
-        a.hcl:6: zzz: unknown key"#]]
+        a.hcl:6: use_mtls: unknown key, which may be meant as a protection; correct or remove it"#]]
     .assert_eq(&error.unwrap_err().to_string());
 }
 

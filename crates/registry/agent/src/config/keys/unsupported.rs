@@ -33,6 +33,9 @@ pub(super) const KEYS: &[KeySpec] = &[
     refused_key("audit.enabled", "the agent writes no audit log").with_quiet_values("false"),
     refused_key("serf_lan_allowed_cidrs", NO_FILTER).with_flag("serf-lan-allowed-cidrs"),
     refused_key("serf_wan_allowed_cidrs", NO_FILTER).with_flag("serf-wan-allowed-cidrs"),
+    refused_key("tls.defaults.tls_ecdh_curves tls.https.tls_ecdh_curves \
+        tls.internal_rpc.tls_ecdh_curves",
+        "the agent's curves are fixed: X25519, P-256 and P-384"),
     refused_key("partition",
         "Quorate has no admin partitions to isolate tenants; use a datacenter for each")
         .with_quiet_values("default"),
@@ -56,6 +59,9 @@ pub(super) const KEYS: &[KeySpec] = &[
     ignored_key("primary_datacenter", "no datacenter depends on another"),
     ignored_key("connect peering", NO_MESH).with_quiet_values("false"),
     ignored_key("primary_gateways", NO_MESH).with_flag("primary-gateway"),
+    ignored_key("token_dirs", NO_MESH).with_flag("token-dirs"),
+    ignored_key("federation_state_anti_entropy_sync_interval", NO_MESH),
+    ignored_key("feature_gates", "Quorate has none of the features that they enable"),
     ignored_key("config_entries xds primary_gateways_interval default_intention_policy \
         enable_central_service_config enable_xds_load_balancing",
         NO_MESH).with_quiet_values("false"),
