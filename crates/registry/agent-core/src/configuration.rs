@@ -140,6 +140,20 @@ impl AgentCore {
         self.register_definitions(now, config, &[], out, |it| it.is_service)
     }
 
+    /// Registers only the standalone checks of a configuration, so that they can get a status before
+    /// [`AgentCore::configure`] turns on the ACLs.
+    ///
+    /// # Errors
+    /// The first check that is rejected, with its origin and the reason.
+    pub fn register_configured_checks(
+        &mut self,
+        now: Time,
+        config: &ReloadableConfig,
+        out: &mut Vec<Output>,
+    ) -> Result<(), String> {
+        self.register_definitions(now, config, &[], out, |it| !it.is_service)
+    }
+
     /// As in Consul, tags that clients may override survive a restart, but not a reload.
     fn keep_overridden_tags(
         &mut self,

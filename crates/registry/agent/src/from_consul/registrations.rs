@@ -102,12 +102,11 @@ pub(crate) fn read_registrations(
             body: Value::Object(fields).to_string(),
         });
     }
-    registrations.extend(read_ttl_reports(data_dir, since)?);
     Ok(registrations)
 }
 
 /// Repeats the last report of each TTL check, unless that has expired.
-fn read_ttl_reports(
+pub(crate) fn read_ttl_reports(
     data_dir: &Path,
     since: Option<SystemTime>,
 ) -> Result<Vec<SavedRegistration>, StartError> {

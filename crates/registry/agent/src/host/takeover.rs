@@ -3,7 +3,9 @@
 use super::GossipHost;
 use crate::AgentOptions;
 use crate::from_consul::maintenance::maintenance_checks;
-use crate::from_consul::registrations::{SavedRegistration, read_newer_files, read_registrations};
+use crate::from_consul::registrations::{
+    SavedRegistration, read_newer_files, read_registrations, read_ttl_reports,
+};
 use crate::from_consul::tokens::read_agent_tokens;
 use crate::host::start::StartError;
 use agent_core::ReloadableConfig;
@@ -28,6 +30,7 @@ impl GossipHost {
         let check_files = read_newer_files(&consuls.join("checks"), since)?;
         let maintenance = maintenance_checks(&check_files, &options.name);
         let registrations = read_registrations(consuls, check_files, since)?;
+        let ttl_reports = read_ttl_reports(consuls, since)?;
         let mut tokens = Vec::new();
         if options.config.acl.enable_token_persistence == Some(true) {
             tokens = read_agent_tokens(consuls, since)?;
@@ -36,13 +39,21 @@ impl GossipHost {
         if let Err(error) = self.with_registry(|it, now, out| it.register(now, &maintenance, out)) {
             return Err(StartError::Takeover(consuls.join("checks"), io::Error::other(error)));
         }
-        if !registrations.is_empty() {
+        if !registrations.is_empty() || !ttl_reports.is_empty() {
             // A program may have added a check to a service that a file defines.
             self.with_core(|core, now, out| core.register_configured_services(now, config, out))
                 .map_err(StartError::Invalid)?;
         }
         for registration in &registrations {
             self.repeat_registration(registration);
+        }
+        if !ttl_reports.is_empty() {
+            // Consul also saves the reports for checks that files define.
+            self.with_core(|core, now, out| core.register_configured_checks(now, config, out))
+                .map_err(StartError::Invalid)?;
+        }
+        for report in &ttl_reports {
+            self.repeat_registration(report);
         }
         for (kind, secret) in tokens {
             tracing::info!(?kind, "keeping a token that was set in Consul");

@@ -276,6 +276,25 @@ fn a_ttl_check_is_taken_over_with_its_last_report() {
     assert_eq!(is_critical, [false, true, true], "{critical}");
 }
 
+#[test]
+fn a_ttl_check_from_a_file_is_taken_over_with_its_last_report() {
+    let files = r#"acl { enabled = true, default_policy = "deny", tokens { master = "root" } }
+        service { name = "web", check { id = "inner", ttl = "10m" } }
+        checks = [{ id = "alone", ttl = "10m" }, { id = "added", service_id = "web", ttl = "10m" }]"#;
+    let mut agent = Agent::new("a", files);
+    std::fs::create_dir_all(agent.path("data/checks/state")).unwrap();
+    for id in ["inner", "alone", "added"] {
+        let state = format!(
+            r#"{{"CheckID":"{id}","Output":"","Status":"passing","Expires":{}}}"#,
+            i64::MAX
+        );
+        agent.write(&format!("data/checks/state/{id}"), &state);
+    }
+    agent.start();
+    let checks = agent.get("agent/checks?token=root");
+    assert_eq!(checks.matches(r#""Status":"passing""#).count(), 3, "{checks}");
+}
+
 /// A link to itself cannot be read even by root.
 #[test]
 fn an_agent_that_cannot_read_consuls_files_fails_and_takes_them_over_later() {
