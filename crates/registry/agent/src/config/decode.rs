@@ -21,7 +21,7 @@ impl<'a> ConfigField<'a> {
     }
 
     pub(crate) fn message(&self, reason: &str) -> ConfigDiagnostic {
-        ConfigDiagnostic { origin: self.origin(), key: self.key.clone(), reason: reason.to_owned() }
+        ConfigDiagnostic::new(self.origin(), &self.key, reason)
     }
 
     pub(crate) fn no_effect_warning(&self, reason: &str) -> ConfigDiagnostic {

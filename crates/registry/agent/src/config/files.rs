@@ -24,7 +24,7 @@ impl ConfigDocument {
         let root = parse_document(bytes, format).map_err(|error| {
             let column = Some(error.position.column);
             let location = SettingLocation { column, ..SettingLocation::new(name, error.position) };
-            ConfigDiagnostic { origin: location, key: String::new(), reason: error.reason }
+            ConfigDiagnostic::new(location, "", &error.reason)
         })?;
         Ok(ConfigDocument { name: name.to_owned(), root })
     }

@@ -39,13 +39,24 @@ pub struct ConfigDiagnostic {
     pub key: String,
     /// What is wrong, or why the setting has no effect.
     pub reason: String,
+    /// Whether the cause is an address that this host may still get.
+    pub is_temporary: bool,
 }
 
 impl ConfigDiagnostic {
+    pub(crate) fn new(origin: SettingLocation, key: &str, reason: &str) -> ConfigDiagnostic {
+        ConfigDiagnostic {
+            origin,
+            key: key.to_owned(),
+            reason: reason.to_owned(),
+            is_temporary: false,
+        }
+    }
+
     /// A message about a whole file, flag or variable.
     pub(crate) fn for_source(source: &str, reason: impl fmt::Display) -> ConfigDiagnostic {
         let location = SettingLocation::new(source, Position::default());
-        ConfigDiagnostic { origin: location, key: String::new(), reason: reason.to_string() }
+        ConfigDiagnostic::new(location, "", &reason.to_string())
     }
 }
 
@@ -64,6 +75,14 @@ pub type Warning = ConfigDiagnostic;
 pub struct Error {
     /// At least one message.
     pub messages: Vec<ConfigDiagnostic>,
+}
+
+impl Error {
+    /// Whether the same configuration may load later, once this host has all of its addresses.
+    #[must_use]
+    pub fn is_temporary(&self) -> bool {
+        self.messages.iter().all(|message| message.is_temporary)
+    }
 }
 
 impl From<ConfigDiagnostic> for Error {

@@ -209,8 +209,16 @@ fn expand_and_split(
     Ok(text.split_whitespace().map(str::to_owned).collect())
 }
 
+/// The error for a template without a result. At boot, an interface may get its address later.
+fn no_address_error(field: &ConfigField<'_>) -> ConfigDiagnostic {
+    ConfigDiagnostic { is_temporary: true, ..field.message("no address of this host matches") }
+}
+
 fn parse_ip(field: &ConfigField<'_>, word: &str) -> Result<IpAddr, ConfigDiagnostic> {
     let bare = word.strip_circumfix('[', ']').unwrap_or(word);
+    if bare.is_empty() {
+        return Err(no_address_error(field));
+    }
     bare.parse().map_err(|_| field.message(&format!("{word:?} is not an IP address")))
 }
 
@@ -219,7 +227,7 @@ fn parse_single_ip(
     host: &HostEnvironment,
 ) -> Result<IpAddr, ConfigDiagnostic> {
     match &expand_and_split(field, host)?[..] {
-        [] => Err(field.message(NO_ADDRESS)),
+        [] => Err(no_address_error(field)),
         [word] => parse_ip(field, word),
         all => Err(field.message(&format!("expected one address, not {}", all.join(" ")))),
     }
@@ -260,7 +268,7 @@ fn parse_listen_addresses(
                 "the Unix socket has no effect: the agent listens only on the IP addresses",
             ))
         }
-        (false, true) if !field.is_empty() => return Err(field.message(NO_ADDRESS)),
+        (false, true) if !field.is_empty() => return Err(no_address_error(field)),
         (false, true) => warnings.push(field.message("is empty, so clients cannot connect")),
         (false, false) => {}
     }
@@ -365,5 +373,3 @@ pub(crate) fn check_header(name: &str, value: &str) -> Result<(), &'static str> 
     }
     Ok(())
 }
-
-const NO_ADDRESS: &str = "no address of this host matches";

@@ -281,6 +281,20 @@ fn templates_select_addresses() {
 }
 
 #[test]
+fn only_a_missing_address_is_a_temporary_error() {
+    let late = r#""{{ GetInterfaceIP `late0` }}""#;
+    for (text, is_temporary) in [
+        (format!("bind_addr = {late}"), true),
+        (format!("advertise_addr = {late} client_addr = {late}"), true),
+        (r#"client_addr = "[{{ GetInterfaceIP `late0` }}]""#.to_owned(), true),
+        (format!("bind_addr = {late} encrypt = \"AAAA\""), false),
+        (r#"bind_addr = "{{ GetNothing }}""#.to_owned(), false),
+    ] {
+        assert_eq!(load(&text).unwrap_err().is_temporary(), is_temporary, "{text}");
+    }
+}
+
+#[test]
 fn debug_prints_no_secrets() {
     let loaded = load(&format!(
         r#"{KEY} acl_token = "s3cret" retry_join = ["provider=aws secret_access_key=s3cret"]

@@ -2,7 +2,7 @@
 
 use super::member::InProcessRunner;
 use super::{gossip_keys, interfaces};
-use crate::serve::parse_key_value;
+use crate::serve::{BAD_CONFIG, EXIT_FAILURE, parse_key_value};
 use agent::config::{
     AgentConfigSources, Config, HostEnvironment, LoadedConfig, Secret, flag_takes_next_argument,
 };
@@ -85,6 +85,33 @@ pub(super) struct AgentFlags {
     consul_flag: Vec<OsString>,
 }
 
+/// Why the options cannot be loaded.
+#[derive(Debug)]
+pub(super) struct LoadError {
+    pub(super) text: String,
+    /// A service manager does not restart the agent after [`BAD_CONFIG`].
+    pub(super) exit_code: u8,
+}
+
+impl From<String> for LoadError {
+    fn from(text: String) -> LoadError {
+        LoadError { text, exit_code: BAD_CONFIG }
+    }
+}
+
+impl From<agent::config::Error> for LoadError {
+    fn from(error: agent::config::Error) -> LoadError {
+        let exit_code = if error.is_temporary() { EXIT_FAILURE } else { BAD_CONFIG };
+        LoadError { text: error.to_string(), exit_code }
+    }
+}
+
+impl From<LoadError> for String {
+    fn from(error: LoadError) -> String {
+        error.text
+    }
+}
+
 /// Wraps each of Consul's flags in `--consul-flag=`, because clap would read a word with one dash
 /// as a group of short flags. If Consul and Quorate have a flag of the same name, the spelling with
 /// two dashes means Quorate's flag.
@@ -126,18 +153,17 @@ impl AgentFlags {
     pub(super) fn load_options(
         &self,
         sources: &AgentConfigSources,
-    ) -> Result<(AgentOptions, Vec<String>), String> {
+    ) -> Result<(AgentOptions, Vec<String>), LoadError> {
         let host = HostEnvironment {
             interfaces: interfaces::list_interfaces(),
             has_gossip_key: self.keys.is_some(),
         };
-        let LoadedConfig { config, warnings } =
-            sources.load(&host).map_err(|error| error.to_string())?;
+        let LoadedConfig { config, warnings } = sources.load(&host)?;
         let mut warnings: Vec<String> = warnings.iter().map(ToString::to_string).collect();
         let host_name = platform::host_name();
         let mut options = self.apply_overrides(AgentOptions::from_consul(config, &host_name)?);
         if !self.bridge.is_empty() && options.ensemble.is_none() {
-            return Err("--bridge needs --ensemble".to_owned());
+            return Err("--bridge needs --ensemble".to_owned().into());
         }
         gossip_keys::load(&mut options, self.keys.as_deref(), &mut warnings)?;
         if !self.is_for_other_hosts(&options, sources) {

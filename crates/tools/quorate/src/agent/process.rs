@@ -1,10 +1,10 @@
 //! The process of a running agent: its log, its signals, and reloads.
 
 use super::dev_store::DevStore;
-use super::flags::AgentFlags;
+use super::flags::{AgentFlags, LoadError};
 use crate::logging::{self, Format, LogSettings, RotationSettings};
 use crate::notify;
-use crate::serve::{BAD_CONFIG, EXIT_FAILURE, fail, raise_file_limit};
+use crate::serve::{EXIT_FAILURE, fail, raise_file_limit};
 use crate::signals::ShutdownSignals;
 use agent::config::{AgentConfigSources, Config};
 use agent::{Agent, AgentOptions, ControlRequest, MemberFailure};
@@ -63,7 +63,7 @@ pub(super) fn serve(flags: &AgentFlags, log: &LogFlags) -> ExitCode {
     if server::has_little_memory() {
         allocator::use_one_arena();
     }
-    let loaded = flags.consul_sources().and_then(|sources| {
+    let loaded = flags.consul_sources().map_err(LoadError::from).and_then(|sources| {
         let (options, warnings) = flags.load_options(&sources)?;
         if let Some(properties) = &options.login.properties {
             properties.prepare_kerberos(); // before the log starts the first thread
@@ -75,7 +75,7 @@ pub(super) fn serve(flags: &AgentFlags, log: &LogFlags) -> ExitCode {
     });
     let (sources, options) = match loaded {
         Ok(loaded) => loaded,
-        Err(text) => return fail(BAD_CONFIG, &text),
+        Err(error) => return fail(error.exit_code, &error.text),
     };
     let runner = AgentRunner { flags, log, sources, config: options.config.clone() };
     let end = runner.run_until_stopped(options).map_or_else(
@@ -191,7 +191,8 @@ impl AgentRunner<'_> {
     }
 
     fn reload(&self, runtime: &Runtime, agent: &mut Agent) -> Result<(), String> {
-        let reloaded = self.flags.load_options(&self.sources).and_then(|(options, warnings)| {
+        let loaded = self.flags.load_options(&self.sources).map_err(String::from);
+        let reloaded = loaded.and_then(|(options, warnings)| {
             let (level, later) = (
                 self.log.level(&options.config),
                 options.config.keys_needing_restart(&self.config),
