@@ -40,7 +40,7 @@ pub use config::acl_files::parse_rules;
 pub use config::options::{AgentOptions, EnsembleCredentials, GossipPool, WanOptions};
 pub use from_consul::acl_import::{AclImportReport, import_acls};
 pub use from_consul::key_move::{
-    ConsulExport, ConsulImportReport, ConsulStopCheck, export_consul, import_consul,
+    ConsulExport, ConsulImportReport, ConsulStopCheck, ExportOptions, export_consul, import_consul,
 };
 pub use host::GossipHost;
 pub use host::start::{StartError, new_id};

@@ -29,7 +29,7 @@ pub(crate) type SendRequest<'a> =
     &'a (dyn Fn(Method, &str, &str) -> Result<(u16, String), String> + Sync);
 
 /// All policies, roles and tokens of a Consul datacenter.
-#[derive(Serialize, Deserialize)]
+#[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct ConsulAcls {
     datacenter: String,

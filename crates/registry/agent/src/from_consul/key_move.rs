@@ -8,10 +8,12 @@ mod export;
 mod external;
 mod import;
 mod keys;
+mod lost_quorum;
 mod proxy;
 mod single_server;
+mod trial_import;
 
-pub use export::{ConsulExport, export_consul};
+pub use export::{ConsulExport, ExportOptions, export_consul};
 pub(crate) use import::ASSUME_STOPPED_PARAMETER;
 pub use import::{ConsulImportReport, ConsulStopCheck, import_consul};
 pub(crate) use proxy::{ConsulKeyProxy, ConsulStatus, ask_bridges_about_consul, forward_to_consul};

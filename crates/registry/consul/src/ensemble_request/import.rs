@@ -43,8 +43,10 @@ pub struct ConsulSession {
     /// The session's id, with which its client renews it.
     #[serde(rename = "ID")]
     pub id: String,
-    name: String,
-    node: String,
+    /// The name that its client has given it.
+    pub name: String,
+    /// The node to which it belongs.
+    pub node: String,
     lock_delay: u64,
     behavior: String,
     #[serde(rename = "TTL")]

@@ -1,7 +1,7 @@
 //! The commands that query or control a running agent through its HTTP API.
 
 use super::migration::{self, ConsulFlags};
-use agent::ConsulStopCheck;
+use agent::{ConsulStopCheck, ExportOptions};
 use agent::{InstanceExplanation, percent_encode};
 use clap::{Args, Subcommand, ValueEnum};
 use member_status::escape_unprintable;
@@ -74,6 +74,12 @@ pub(super) enum Command {
     ExportConsul {
         /// The file to create
         file: PathBuf,
+        /// Count a server that does not respond as stopped. If it runs, locks get two holders
+        #[arg(long)]
+        assume_stopped: bool,
+        /// Go on although the import will refuse some ACL records or external services
+        #[arg(long)]
+        skip_refused: bool,
         #[command(flatten)]
         consul: ConsulFlags,
     },
@@ -177,7 +183,11 @@ pub(super) fn run(command: &Command, out: &mut impl Write) -> Result<(), BoxErro
             agent.put(&format!("/v1/agent/join/{}", percent_encode(address)))
         }
         Command::ImportAcls { consul, agent } => migration::import_acls(consul, agent, out),
-        Command::ExportConsul { file, consul } => migration::export_consul(file, consul, out),
+        Command::ExportConsul { file, assume_stopped, skip_refused, consul } => {
+            let options =
+                ExportOptions { assumes_stopped: *assume_stopped, skips_refused: *skip_refused };
+            migration::export_consul(file, consul, options, out)
+        }
         Command::ImportConsul { file, assume_stopped, agent, .. } => {
             let stop_check =
                 if *assume_stopped { ConsulStopCheck::Assume } else { ConsulStopCheck::AskBridges };

@@ -1,7 +1,7 @@
 //! The commands that move ACLs, keys and sessions from Consul.
 
 use super::client::{AgentApiFlags, BoxError, read_index, send_request};
-use agent::{AclImportReport, ConsulExport, ConsulImportReport, ConsulStopCheck};
+use agent::{AclImportReport, ConsulExport, ConsulImportReport, ConsulStopCheck, ExportOptions};
 use clap::Args;
 use member_status::escape_unprintable;
 use serde_json::{Value, json};
@@ -60,6 +60,7 @@ pub(super) fn import_acls(
 pub(super) fn export_consul(
     path: &Path,
     from: &ConsulFlags,
+    options: ExportOptions,
     out: &mut impl Write,
 ) -> Result<(), BoxError> {
     let consul = from.build_client()?;
@@ -75,7 +76,8 @@ pub(super) fn export_consul(
     let export = agent::export_consul(
         &|method, path, body| send_request(&consul, &from.consul, method, path, body),
         &|path| read_index(&consul, &from.consul, path),
-        &|instruction| eprintln!("{instruction}"),
+        options,
+        &|instruction| eprintln!("{}", escape_unprintable(instruction)),
     );
     let export = export.map_err(|error| format!("nothing was exported: {error}"))?;
     write_export(&export, directory, path).map_err(with_path)?;

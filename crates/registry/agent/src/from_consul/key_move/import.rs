@@ -35,6 +35,7 @@ pub fn import_consul(
     stop_check: ConsulStopCheck,
     agent: SendRequest<'_>,
 ) -> Result<ConsulImportReport, String> {
+    export.check_keys_and_sessions()?;
     let batches: SendRequest<'_> = &|method, path, body| match stop_check {
         ConsulStopCheck::AskBridges => agent(method, path, body),
         ConsulStopCheck::Assume => agent(method, &with_query(path, ASSUME_STOPPED_PARAMETER), body),

@@ -147,7 +147,7 @@ const QUIET_EXPORT: &str =
 
 #[cfg(test)]
 mod tests {
-    use crate::export_consul;
+    use crate::{ExportOptions, export_consul};
     use serde_json::json;
     use std::sync::OnceLock;
     use std::sync::atomic::{AtomicBool, Ordering};
@@ -181,7 +181,7 @@ mod tests {
             let is_watch = request.starts_with(path) && request.ends_with("index=7");
             if is_watch { watch.clone() } else { Ok(Some(7)) }
         };
-        let error = export_consul(&respond, &read_index, &|_| ()).err();
+        let error = export_consul(&respond, &read_index, ExportOptions::default(), &|_| ()).err();
         (error, has_left.into_inner())
     }
 
@@ -227,7 +227,7 @@ mod tests {
             }
             Ok(Some(7 + u64::from(has_changed.load(Ordering::SeqCst))))
         };
-        export_consul(&respond, &read_index, &|_| ()).err()
+        export_consul(&respond, &read_index, ExportOptions::default(), &|_| ()).err()
     }
 
     #[test]
