@@ -140,8 +140,8 @@ impl AgentCore {
         self.register_definitions(now, config, &[], out, |it| it.is_service)
     }
 
-    /// Registers only the standalone checks of a configuration, so that they can get a status before
-    /// [`AgentCore::configure`] turns on the ACLs.
+    /// Registers only the standalone checks of a configuration, so that they can get a status
+    /// before [`AgentCore::configure`] turns on the ACLs.
     ///
     /// # Errors
     /// The first check that is rejected, with its origin and the reason.

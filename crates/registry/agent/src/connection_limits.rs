@@ -1,6 +1,7 @@
 //! Divides the process's file descriptors among the agent's connections.
 //!
-//! Invariant: with all ports full, descriptors remain for gossip, heartbeats and the member's files.
+//! Invariant: with all ports full, descriptors remain for gossip, heartbeats and the member's
+//! files.
 
 use rustix::process::{Resource, getrlimit};
 

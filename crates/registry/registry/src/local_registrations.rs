@@ -2,8 +2,8 @@
 //!
 //! Repeating a registration costs nothing: a record gets a new version and is gossiped only if it
 //! has changed. If a check's output changes but its status does not, the update is delayed and
-//! gossiped only occasionally. The first output after a registration is not delayed, because it says
-//! why a new check fails.
+//! gossiped only occasionally. The first output after a registration is not delayed, because it
+//! says why a new check fails.
 
 use crate::limits::{self, INSTANCES_MAX, RECORDS_MAX, RegistrationError};
 use crate::message;

@@ -35,7 +35,8 @@ pub enum MemberChange {
 }
 
 impl MemberChange {
-    /// The lines after this change, with the version of `current`. `None` if there is nothing to do.
+    /// The lines after this change, with the version of `current`. `None` if there is nothing to
+    /// do.
     ///
     /// # Errors
     /// Why the change is impossible.

@@ -8,8 +8,9 @@
 //! Each step follows from what the servers report, so a crash only repeats it. A proposal that a
 //! founder will never share is withdrawn, first by the proposer and then by the others.
 //!
-//! A server that copies the lines of an existing ensemble records that first. Its member is as empty
-//! as a founder's, but it never counts as one, and has no vote until admission has confirmed it.
+//! A server that copies the lines of an existing ensemble records that first. Its member is as
+//! empty as a founder's, but it never counts as one, and has no vote until admission has confirmed
+//! it.
 //!
 //! Invariant: no server proposes or permits while it knows of an ensemble, of a server that has had
 //! data, or of an agent that may have an ensemble.

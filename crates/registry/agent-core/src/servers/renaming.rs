@@ -1,7 +1,8 @@
 //! Decides whether a server may run the member in its files, and whether it has lost that member.
 //!
 //! Invariant: a renamed server does not start its member while it knows another live server with
-//! that id, because one of them has a copy of the other's directory. An empty member does not count.
+//! that id, because one of them has a copy of the other's directory. An empty member does not
+//! count.
 
 use super::facts::{MemberFacts, Observation, ServerFacts};
 use super::lines::{ServerLine, ServerLines};

@@ -57,8 +57,9 @@ pub(super) enum ServerRequest {
     /// Adds the calling server as an observer.
     #[n(9)]
     Join,
-    /// Handles a request for `/v1/snapshot`, and then closes the connection. For a restore, the result
-    /// `Done` asks for the body. An archive follows the [`ServerResponse::Http`] as a stream.
+    /// Handles a request for `/v1/snapshot`, and then closes the connection. For a restore, the
+    /// result `Done` asks for the body. An archive follows the [`ServerResponse::Http`] as a
+    /// stream.
     #[n(20)]
     Snapshot(#[n(0)] ForwardedHttpRequest),
 }
@@ -84,7 +85,8 @@ pub(super) enum ServerResponse {
         #[cbor(skip)]
         long_body: Bytes,
     },
-    /// The server has no room for the request, and closes the connection. The agent may ask another.
+    /// The server has no room for the request, and closes the connection. The agent may ask
+    /// another.
     #[n(4)]
     Full(#[n(0)] String),
 }

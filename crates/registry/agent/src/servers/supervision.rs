@@ -51,7 +51,8 @@ impl EmbeddedMember {
             ServerCommand::AskServers => {
                 let others =
                     Vec::from_iter(self.ask_other_servers().await.into_iter().map(facts_of));
-                // The shared view lags behind gossip, and may lack servers that this one has just met.
+                // The shared view lags behind gossip, and may lack servers that this one has just
+                // met.
                 let seen = self.observe(&ClusterView::current(&self.0.host));
                 supervisor.handle_reports(self.0.host.now(), &seen, &others, further);
             }

@@ -1,6 +1,7 @@
 //! What the restore of a snapshot does to the stored ACLs: it makes them the snapshot's.
 //!
-//! The differences usually fit into one multi. Otherwise they are written in the order of [`Phase`].
+//! The differences usually fit into one multi. Otherwise they are written in the order of
+//! [`Phase`].
 //!
 //! Invariants between two steps: no two tokens share a secret, a token that the snapshot does not
 //! have in that form gains nothing from a restored policy, and the token that asked for the restore

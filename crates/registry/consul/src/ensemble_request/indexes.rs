@@ -20,7 +20,8 @@ impl EnsembleRequest {
         request
     }
 
-    /// Whether the request waits for a change and writes nothing, so that the host may start it anew.
+    /// Whether the request waits for a change and writes nothing, so that the host may start it
+    /// anew.
     #[must_use]
     pub fn is_blocking_read(&self) -> bool {
         let is_read = match &self.task {

@@ -1,12 +1,12 @@
 //! What the restore of a snapshot does to keys.
 //!
-//! A restore writes the keys that differ in ascending order, in steps that are each atomic. The keys
-//! with one prefix are adjacent in that order. So between two steps, only the prefixes that the last
-//! written key shares with the next one are half restored. Each step records that in the
+//! A restore writes the keys that differ in ascending order, in steps that are each atomic. The
+//! keys with one prefix are adjacent in that order. So between two steps, only the prefixes that
+//! the last written key shares with the next one are half restored. Each step records that in the
 //! [restore marker](crate::kv::ZnodeLayout::restore_marker).
 //!
-//! Invariants: a restore neither grants nor releases a lock, and lowers no lock count. No list shows
-//! a half-restored prefix.
+//! Invariants: a restore neither grants nor releases a lock, and lowers no lock count. No list
+//! shows a half-restored prefix.
 
 use crate::kv::draft::{PlanBuilder, PlanningError, PlanningResult};
 use crate::kv::operation::OperationError;
@@ -28,7 +28,8 @@ pub struct RestoreStep {
 /// The data of the restore marker.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RestoreProgress {
-    /// These prefixes and their own prefixes have restored keys, and keys that are not yet restored.
+    /// These prefixes and their own prefixes have restored keys, and keys that are not yet
+    /// restored.
     half_restored: BTreeSet<String>,
 }
 
@@ -148,8 +149,8 @@ impl PlanBuilder<'_> {
         Ok(())
     }
 
-    /// The names of the keys with a prefix, unless it is half restored. The marker is read after the
-    /// prefix's directory, so a step in between invalidates the plan.
+    /// The names of the keys with a prefix, unless it is half restored. The marker is read after
+    /// the prefix's directory, so a step in between invalidates the plan.
     pub(crate) fn listable_names(&mut self, prefix: &str) -> PlanningResult<Vec<String>> {
         let marker = self.read_non_key(self.layout.restore_marker());
         if let Ok(Some(marker)) = &marker
@@ -157,7 +158,8 @@ impl PlanBuilder<'_> {
         {
             return Err(PlanningError::Failed(OperationError::HalfRestored));
         }
-        // Request the names even if the marker is not known yet, so that the reads are sent together.
+        // Request the names even if the marker is not known yet, so that the reads are sent
+        // together.
         let names = self.key_names(prefix);
         marker?;
         names

@@ -660,8 +660,8 @@ fn a_header_reports_the_health_of_an_instance() {
     }
 }
 
-/// If only the output of a check changes again, the check's own agent shows it immediately, but other
-/// agents receive it a few minutes later.
+/// If only the output of a check changes again, the check's own agent shows it immediately, but
+/// other agents receive it a few minutes later.
 #[test]
 fn an_agent_shows_the_last_output_of_its_own_checks() {
     let mut agent = Agent::with_services();

@@ -99,7 +99,8 @@ fn any_change_of_an_instance_raises_the_index_of_the_checks() {
     }
 }
 
-/// Whether a write ends a blocking query: it reports one of the query's topics, and raises its index.
+/// Whether a write ends a blocking query: it reports one of the query's topics, and raises its
+/// index.
 fn wakes(agent: &mut Agent, target: &str, (path, body): (&str, &str)) -> bool {
     let blocking = format!("{target}&index={}", index(agent, target));
     let request = ApiRequest::new("GET", &blocking, b"").unwrap();

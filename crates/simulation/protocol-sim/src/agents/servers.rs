@@ -18,7 +18,8 @@ use sim_kit::{RunContext, Trace, Violation};
 use std::time::Duration;
 use world::ServerWorld;
 
-/// Performs a run that has only servers. It is much shorter than one of [`simulate`](super::simulate).
+/// Performs a run that has only servers. It is much shorter than one of
+/// [`simulate`](super::simulate).
 #[must_use]
 pub fn simulate_servers(mut input: RunContext) -> SeedReport {
     let mut world = ServerWorld::new(Rng::new(input.seed), std::mem::take(&mut input.trace));

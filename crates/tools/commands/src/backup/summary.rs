@@ -56,8 +56,8 @@ pub(crate) fn summarize(path: &Path, begun: Option<Zxid>) -> Result<SnapshotSumm
     check_items(open_snapshot(path)?, path, begun, &mut |_| {})
 }
 
-/// Verifies an open backup, and passes each znode to `visit`. `zxid` is that of the exact state that
-/// the backup must have, if known.
+/// Verifies an open backup, and passes each znode to `visit`. `zxid` is that of the exact state
+/// that the backup must have, if known.
 ///
 /// # Errors
 /// If the backup is damaged, which may show only after its last znode.

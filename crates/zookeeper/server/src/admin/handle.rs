@@ -126,8 +126,8 @@ impl ServerHandle {
         export::export_snapshot(&self.0.upgrade().ok_or(STOPPED_MESSAGE)?)
     }
 
-    /// Writes the exact state to a temporary file. Unlike [`ServerHandle::export_snapshot`], this works
-    /// without a quorum. Blocks on the disk.
+    /// Writes the exact state to a temporary file. Unlike [`ServerHandle::export_snapshot`], this
+    /// works without a quorum. Blocks on the disk.
     ///
     /// # Errors
     /// A message for the client that requested the snapshot.
@@ -135,8 +135,8 @@ impl ServerHandle {
         export::export_exactly(&self.0.upgrade().ok_or(STOPPED_MESSAGE)?)
     }
 
-    /// Whether the tree stays within its limit if it grows by this many znodes, and bytes of paths and
-    /// data.
+    /// Whether the tree stays within its limit if it grows by this many znodes, and bytes of paths
+    /// and data.
     #[must_use]
     pub fn has_room_in_tree(&self, znodes: i64, bytes: i64) -> bool {
         let Some(state) = self.0.upgrade() else { return false };

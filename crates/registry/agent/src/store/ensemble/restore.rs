@@ -106,8 +106,8 @@ impl RestoreSession {
         self.ensemble.try_execute_operations(&self.client, &operations, false).await.map(drop)
     }
 
-    /// Returns once this server's copy of the ACLs is the snapshot's. `caller` is the token that has
-    /// asked for the restore.
+    /// Returns once this server's copy of the ACLs is the snapshot's. `caller` is the token that
+    /// has asked for the restore.
     pub(crate) async fn write_acls(
         &self,
         saved: &SavedAcls,
