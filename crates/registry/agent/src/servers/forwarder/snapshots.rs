@@ -65,7 +65,9 @@ impl Forwarder {
                 return Ok(ForwardedSnapshot::NeedsBody(upload));
             }
             ServerResponse::Http { long_body_bytes, .. } => *long_body_bytes as u64,
-            ServerResponse::Unavailable(_) | ServerResponse::Failed(_) => 0,
+            ServerResponse::Unavailable(why)
+            | ServerResponse::Failed(why)
+            | ServerResponse::Full(why) => return Err(io::Error::other(why.clone())),
         };
         let mut response = SnapshotResponse::from(response.into_http());
         if length > 0 {
