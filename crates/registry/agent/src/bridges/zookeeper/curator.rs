@@ -22,6 +22,7 @@ pub(crate) fn parse_znode(path: &str, data: &[u8]) -> ParsedZnode {
     }
     match Instance::from_json(data) {
         Ok(instance) => to_discovered_instance(path, service, &instance)
+            .map(Box::new)
             .map_or_else(ParsedZnode::Unreadable, ParsedZnode::Discovered),
         Err(why) => ParsedZnode::Unreadable(why),
     }

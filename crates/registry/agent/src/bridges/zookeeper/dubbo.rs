@@ -25,7 +25,7 @@ pub(crate) fn parse_znode(path: &str) -> ParsedZnode {
         to_discovered_instance(&interface, &url).map(Some)
     });
     match instance {
-        Ok(Some(instance)) => ParsedZnode::Discovered(instance),
+        Ok(Some(instance)) => ParsedZnode::Discovered(Box::new(instance)),
         Ok(None) => ParsedZnode::Bridged,
         Err(why) => ParsedZnode::Unreadable(why),
     }

@@ -25,7 +25,7 @@ pub(crate) enum ParsedZnode {
     Nothing,
     /// A znode that the bridge wrote.
     Bridged,
-    Discovered(DiscoveredInstance),
+    Discovered(Box<DiscoveredInstance>),
     /// A znode that should be an instance but is invalid, with the reason.
     Unreadable(String),
 }
@@ -103,7 +103,7 @@ pub fn plan_sync<'a>(
             ParsedZnode::Nothing => {}
             ParsedZnode::Bridged => drop(bridged.insert(path.to_owned(), data)),
             ParsedZnode::Discovered(instance) => {
-                drop(discovered_instance.insert(instance.id.clone(), instance))
+                drop(discovered_instance.insert(instance.id.clone(), *instance))
             }
             ParsedZnode::Unreadable(why) => plan.unreadable.push((path.to_owned(), why)),
         }
