@@ -4,6 +4,7 @@ pub(crate) mod acl_passes;
 pub(crate) mod choice;
 pub(crate) mod cluster_view;
 pub(crate) mod ensemble;
+mod jwt;
 pub(crate) mod replica;
 
 use crate::agent::ControlRequest;

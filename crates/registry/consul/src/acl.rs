@@ -7,9 +7,13 @@
 //! Invariant: a token in the files takes precedence over a stored token with the same secret. The
 //! one exception is the agent's recovery token, whose secret is often that of a management token.
 
+mod auth_methods;
+mod binding_rules;
 mod endpoints;
 mod fetch;
 mod fields;
+mod jwt;
+mod login;
 mod policy;
 mod reads;
 mod records;
@@ -19,10 +23,13 @@ mod rules;
 mod stored;
 mod writes;
 
+pub use auth_methods::{check_auth_method, check_binding_rule};
 pub use endpoints::AgentTokenKind;
 pub(crate) use endpoints::{describe_own_token, set_agent_token};
 pub use fetch::{AclFetch, AclFetchStep, AclHead, AclUpdate};
 pub use fields::is_uuid;
+pub use jwt::JwtKeySource;
+pub use login::{SignatureRules, VerifiedJwt};
 pub use policy::{AccessLevel, Policy, ResourceKind};
 pub(crate) use records::RecordKind;
 pub use records::{MANAGEMENT_POLICY_ID, RESERVED_ID_PREFIX, SERVER_TOKEN_ID};

@@ -44,7 +44,7 @@ impl BodyFields {
         all.take_objects("").map_err(|_| decode_error("the body is not a list of objects"))
     }
 
-    fn new(object: Map<String, Value>) -> BodyFields {
+    pub(crate) fn new(object: Map<String, Value>) -> BodyFields {
         BodyFields { rest: object.into_iter().filter(|(_, value)| !value.is_null()).collect() }
     }
 
@@ -104,7 +104,8 @@ impl BodyFields {
         Ok((nanos > 0).then(|| Duration::from_nanos(nanos)))
     }
 
-    fn take_nanos(&mut self, name: &str) -> Result<i64, HttpRejection> {
+    /// A duration in nanoseconds, which may be negative.
+    pub(crate) fn take_nanos(&mut self, name: &str) -> Result<i64, HttpRejection> {
         self.take_with(name, "a duration such as \"10s\"", |value| match value.as_str() {
             Some(text) => go_duration::parse(text),
             None => value.as_i64(),
@@ -113,6 +114,26 @@ impl BodyFields {
 
     pub(crate) fn take_strings(&mut self, name: &str) -> Result<Vec<String>, HttpRejection> {
         self.take_with(name, "a list of strings", into_strings)
+    }
+
+    /// A list of strings, where a single string counts as a list of one.
+    pub(crate) fn take_string_or_strings(
+        &mut self,
+        name: &str,
+    ) -> Result<Vec<String>, HttpRejection> {
+        self.take_with(name, "a list of strings", |value| match value.as_str() {
+            Some("") => Some(Vec::new()),
+            Some(text) => Some(vec![text.to_owned()]),
+            None => into_strings(value),
+        })
+    }
+
+    /// A nested object as it is.
+    pub(crate) fn take_raw_object(
+        &mut self,
+        name: &str,
+    ) -> Result<Map<String, Value>, HttpRejection> {
+        self.take_with(name, "an object", into_object)
     }
 
     pub(crate) fn take_string_map(

@@ -8,7 +8,7 @@
 mod fields;
 mod parser;
 
-pub(crate) use fields::{CHECK, ENTRY, FieldSchema, NODE, SERVICE, SERVICE_NODE};
+pub(crate) use fields::{CHECK, CLAIMS, ENTRY, FieldSchema, NODE, SERVICE, SERVICE_NODE};
 
 use regex::bytes::Regex;
 use serde::Serialize;

@@ -14,7 +14,6 @@ pub(crate) enum MissingFeature {
     Locks,
     Events,
     PreparedQueries,
-    AuthMethods,
     OtherAcls,
     ServiceMesh,
     Tenancy,
@@ -25,8 +24,7 @@ pub(crate) enum MissingFeature {
 
 impl MissingFeature {
     pub(crate) fn rejection(self, store: &TokenStore) -> HttpRejection {
-        let is_about_acls = matches!(self, MissingFeature::AuthMethods | MissingFeature::OtherAcls);
-        if is_about_acls && !store.is_enabled() {
+        if self == MissingFeature::OtherAcls && !store.is_enabled() {
             return acl_disabled_error();
         }
         HttpRejection::new(501, self.advice())
@@ -50,13 +48,9 @@ impl MissingFeature {
                 "prepared queries are not supported: use /v1/health/service with `passing`, \
                  `near` and `filter`"
             }
-            MissingFeature::AuthMethods => {
-                "auth methods are not supported: create a token for each workload with PUT \
-                 /v1/acl/token, or with Vault's Consul secrets engine"
-            }
             MissingFeature::OtherAcls => {
-                "this ACL endpoint is not supported: use /v1/acl/token, /v1/acl/policy and \
-                 /v1/acl/role"
+                "this ACL endpoint is not supported: use /v1/acl/token, /v1/acl/policy, \
+                 /v1/acl/role, or /v1/acl/login with a JWT"
             }
             MissingFeature::ServiceMesh => {
                 "service mesh is not supported: query /v1/health/service for the instances"

@@ -198,6 +198,21 @@ impl ClusterView {
         ))
     }
 
+    /// Refuses an auth method while an agent of release 1.2 has the ensemble. It could not serve
+    /// logins, and would drop the method from a token that it updates. Agents that only forward to
+    /// servers may be old, because they get no auth methods.
+    pub(crate) fn require_login_support(&self) -> Result<(), ApiResponse> {
+        let is_old =
+            |user: &&StoreUser| user.claim.is_none() && user.liveness != MemberLiveness::Left;
+        let Some(old) = self.other_store_users.iter().find(is_old) else { return Ok(()) };
+        let text = format!(
+            "the agent {} runs release 1.2, which has no auth methods: upgrade it first. If it is \
+             gone, remove it with `quorate agent force-leave`",
+            old.name
+        );
+        Err(ApiResponse::text(500, &text))
+    }
+
     /// Refuses a request while servers serve two ensembles, each of which would grant the same lock.
     /// [`crate::store::choice`] ends that, unless one ensemble is a copy of the other.
     pub(crate) fn require_one_ensemble(&self) -> Result<(), ApiResponse> {

@@ -34,6 +34,7 @@ use crate::host::GossipHost;
 use crate::host::start::StartError;
 use crate::store::acl_passes::AclPasses;
 use crate::store::cluster_view::ClusterWatch;
+use crate::store::jwt::JwtVerifier;
 use agent_core::{ForwardedPresence, SessionExpiryTracker};
 use consul::kv::{IndexOffset, Operation, SessionRecord, ZnodeLayout};
 use consul::{ApiResponse, EnsembleAction, EnsembleRequest};
@@ -76,6 +77,9 @@ struct EnsembleClientInner {
     policy_path: String,
     has_shared_policy: AtomicBool,
     acl_passes: AclPasses<acl_copy::SeenHead>,
+    /// Queues this agent's writes of ACLs, which would otherwise all conflict with each other.
+    acl_writes: tokio::sync::Mutex<()>,
+    jwt_verifier: JwtVerifier,
     keys_home: Mutex<KeysHome>,
     index_offset: watch::Sender<IndexOffset>,
     /// Whether the keys must stay with Consul until they are imported.
@@ -127,6 +131,8 @@ impl EnsembleClient {
             policy_path: layout.policy_epoch_path(&options.datacenter),
             has_shared_policy: AtomicBool::new(false),
             acl_passes: AclPasses::default(),
+            acl_writes: tokio::sync::Mutex::default(),
+            jwt_verifier: JwtVerifier::default(),
             keys_home: Mutex::new(KeysHome::Unclaimed),
             index_offset: watch::Sender::default(),
             expects_consul_keys: keys_home::expects_consul_keys(options),

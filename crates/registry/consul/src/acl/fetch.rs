@@ -76,7 +76,7 @@ impl AclHead {
     pub(super) fn encode_next(&self, revision: u64, changed: Vec<String>) -> Vec<u8> {
         let mut next = AclHead { revision: revision.max(1), ..self.clone() };
         next.recent.push_back((self.revision, changed));
-        if next.recent.len() > RECENT_WRITES_MAX {
+        while next.recent.len() > RECENT_WRITES_MAX || next.name_count() > RECENT_NAMES_MAX {
             next.recent.pop_front();
         }
         serde_json::to_vec(&next).expect("memory never fails")
@@ -85,6 +85,10 @@ impl AclHead {
     /// The same head without its list of the latest writes.
     pub(super) fn without_history(&self) -> AclHead {
         AclHead { recent: VecDeque::new(), ..*self }
+    }
+
+    fn name_count(&self) -> usize {
+        self.recent.iter().map(|(_, names)| names.len()).sum()
     }
 
     /// `None` if that revision is not among the latest ones.
@@ -160,6 +164,8 @@ impl AclFetch {
 /// An agent that has missed more writes reads all records. Every agent reads the head after every
 /// write, so it must stay small.
 const RECENT_WRITES_MAX: usize = 64;
+/// The same for large writes, such as the steps in which an auth method's tokens are deleted.
+const RECENT_NAMES_MAX: usize = 1600;
 
 #[cfg(test)]
 mod tests {

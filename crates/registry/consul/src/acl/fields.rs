@@ -7,6 +7,7 @@ use crate::rejection::HttpRejection;
 use base::WallTime;
 use jiff::Timestamp;
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 /// Parses the policies and identities of a token or a role.
 pub(super) fn take_grants(
@@ -43,17 +44,22 @@ pub(super) fn take_grants(
 
 fn parse_templated_policy(mut fields: BodyFields) -> Result<Identity, HttpRejection> {
     let template = fields.take_string("TemplateName")?;
-    let Some((_, kind)) = TEMPLATES.into_iter().find(|(name, _)| *name == template) else {
-        let known = TEMPLATES.map(|(name, _)| name).join(", ");
-        return Err(HttpRejection::bad_request(format!(
-            "the templated policy {template:?} is not one of {known}: create a policy with its rules"
-        )));
-    };
+    let kind = template_kind(&template).map_err(HttpRejection::bad_request)?;
     let mut variables = fields.take_object("TemplateVariables")?.unwrap_or_default();
     let name = variables.take_string("Name")?;
     variables.reject_unknown()?;
     fields.ignore(&["TemplateID"]);
     Ok(Identity { is_template: true, ..finish_identity(fields, kind, name)? })
+}
+
+pub(super) fn template_kind(template: &str) -> Result<IdentityKind, String> {
+    let Some((_, kind)) = TEMPLATES.into_iter().find(|(name, _)| *name == template) else {
+        let known = TEMPLATES.map(|(name, _)| name).join(", ");
+        return Err(format!(
+            "the templated policy {template:?} is not one of {known}: create a policy with its rules"
+        ));
+    };
+    Ok(kind)
 }
 
 fn finish_identity(
@@ -107,8 +113,12 @@ pub(super) fn take_expiration(
         let text = "Token Expiration TTL and Expiration Time cannot both be set";
         return Err(HttpRejection::bad_request(text));
     }
+    Ok(Some(expiration_after(now, ttl)))
+}
+
+pub(super) fn expiration_after(now: WallTime, ttl: Duration) -> Expiration {
     let unix_ms = now.0.saturating_add(i64::try_from(ttl.as_millis()).unwrap_or(i64::MAX));
-    Ok(Some(Expiration { text: format_time(WallTime(unix_ms)), unix_ms }))
+    Expiration { text: format_time(WallTime(unix_ms)), unix_ms }
 }
 
 /// Parses a time into its text and its milliseconds since 1970. Go sends an unset time as the

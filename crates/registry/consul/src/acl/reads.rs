@@ -1,4 +1,4 @@
-//! Reads and lists the stored tokens, policies and roles, in Consul's JSON.
+//! Reads and lists the stored records, in Consul's JSON.
 
 use super::records::{
     AclRecord, Grants, Identity, IdentityKind, RecordContent, RecordKind, TEMPLATES,
@@ -66,8 +66,7 @@ fn passes_filter(record: &AclRecord, name: &str, value: &str) -> bool {
         "policy" => record.grants().is_none_or(|grants| contains_id(&grants.policies, value)),
         "role" => record.as_token().is_none_or(|token| contains_id(&token.roles, value)),
         "servicename" => record.grants().is_none_or(|grants| has_service_identity(grants, value)),
-        // Agents have no auth methods, so no record comes from one.
-        "authmethod" => false,
+        "authmethod" => record.belongs_to_method(value),
         IMPORT_PARAMETER => record.imported_from.as_deref() == Some(value),
         _ => true,
     }
@@ -118,7 +117,7 @@ impl StoredAcls {
             "CreateIndex": record.indexes.0,
             "ModifyIndex": record.indexes.1,
         });
-        if record.kind() != RecordKind::Token {
+        if ![RecordKind::Token, RecordKind::AuthMethod].contains(&record.kind()) {
             json["ID"] = json!(record.id);
         }
         if !record.name.is_empty() {
@@ -130,6 +129,8 @@ impl StoredAcls {
                 set_list(&mut json, "Datacenters", json!(policy.datacenters));
             }
             RecordContent::Role(grants) => self.add_grants(&mut json, grants),
+            RecordContent::AuthMethod(method) => method.add_to_json(&mut json),
+            RecordContent::BindingRule(rule) => rule.add_to_json(&mut json),
             RecordContent::Token(token) => {
                 json["AccessorID"] = json!(record.id);
                 json["SecretID"] = json!(secret);
@@ -137,6 +138,9 @@ impl StoredAcls {
                 json["CreateTime"] = json!(token.create_time);
                 if let Some(expiration) = &token.expiration {
                     json["ExpirationTime"] = json!(expiration.text);
+                }
+                if let Some(method) = &token.auth_method {
+                    json["AuthMethod"] = json!(method);
                 }
                 set_list(&mut json, "Roles", self.links_json(RecordKind::Role, &token.roles));
                 self.add_grants(&mut json, &token.grants);

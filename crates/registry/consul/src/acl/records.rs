@@ -1,17 +1,19 @@
-//! Tokens, policies and roles as the ensemble stores them: each is the JSON in one znode.
+//! The records of the ACLs as the ensemble stores them: each is the JSON in one znode.
 //!
 //! A field may be added later, but never renamed or given another meaning.
 
+use super::auth_methods::AuthMethod;
+use super::binding_rules::BindingRule;
 use super::{ANONYMOUS_TOKEN, AccessLevel, MANAGEMENT_POLICY, Policy, READ_ONLY_POLICY, TokenId};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use std::fmt;
 use std::sync::{Arc, LazyLock};
 
-/// A token, a policy or a role.
+/// A token, a policy, a role, an auth method or a binding rule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct AclRecord {
-    /// A UUID. For a token, this is its accessor.
+    /// A UUID. For a token, this is its accessor. An auth method has its name here too.
     pub(super) id: String,
     /// Unique among policies, and among roles. For a token it is an optional label.
     pub(super) name: String,
@@ -29,6 +31,8 @@ pub(super) enum RecordContent {
     Policy(PolicyContent),
     Role(Grants),
     Token(TokenContent),
+    AuthMethod(AuthMethod),
+    BindingRule(BindingRule),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,6 +40,8 @@ pub(crate) enum RecordKind {
     Policy,
     Role,
     Token,
+    AuthMethod,
+    BindingRule,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,6 +67,9 @@ pub(super) struct TokenContent {
     /// In the format of RFC 3339.
     pub(super) create_time: String,
     pub(super) expiration: Option<Expiration>,
+    /// The auth method whose login has created the token.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) auth_method: Option<String>,
 }
 
 /// A secret, which debug output does not show.
@@ -113,6 +122,8 @@ impl AclRecord {
             RecordContent::Policy(_) => RecordKind::Policy,
             RecordContent::Role(_) => RecordKind::Role,
             RecordContent::Token(_) => RecordKind::Token,
+            RecordContent::AuthMethod(_) => RecordKind::AuthMethod,
+            RecordContent::BindingRule(_) => RecordKind::BindingRule,
         }
     }
 
@@ -123,7 +134,10 @@ impl AclRecord {
     pub(super) fn as_token(&self) -> Option<&TokenContent> {
         match &self.content {
             RecordContent::Token(token) => Some(token),
-            RecordContent::Policy(_) | RecordContent::Role(_) => None,
+            RecordContent::Policy(_)
+            | RecordContent::Role(_)
+            | RecordContent::AuthMethod(_)
+            | RecordContent::BindingRule(_) => None,
         }
     }
 
@@ -131,7 +145,35 @@ impl AclRecord {
         match &self.content {
             RecordContent::Role(grants) => Some(grants),
             RecordContent::Token(token) => Some(&token.grants),
-            RecordContent::Policy(_) => None,
+            RecordContent::Policy(_)
+            | RecordContent::AuthMethod(_)
+            | RecordContent::BindingRule(_) => None,
+        }
+    }
+
+    /// The auth method of a binding rule, or of a login's token.
+    pub(super) fn auth_method(&self) -> Option<&str> {
+        match &self.content {
+            RecordContent::Token(token) => token.auth_method.as_deref(),
+            RecordContent::BindingRule(rule) => Some(&rule.auth_method),
+            RecordContent::Policy(_) | RecordContent::Role(_) | RecordContent::AuthMethod(_) => {
+                None
+            }
+        }
+    }
+
+    pub(super) fn belongs_to_method(&self, name: &str) -> bool {
+        self.auth_method().is_some_and(|own| own.eq_ignore_ascii_case(name))
+    }
+
+    /// The record as an agent saves it, or as a server sends it to an agent. Only a login needs auth
+    /// methods and binding rules, and it reads the ensemble. Release 1.2 could not parse them.
+    pub(super) fn for_copy(&self) -> Option<AclRecord> {
+        match self.kind() {
+            RecordKind::Policy | RecordKind::Role | RecordKind::Token => {
+                Some(self.without_secret())
+            }
+            RecordKind::AuthMethod | RecordKind::BindingRule => None,
         }
     }
 
@@ -155,6 +197,8 @@ impl RecordKind {
             RecordKind::Policy => "policy",
             RecordKind::Role => "role",
             RecordKind::Token => "token",
+            RecordKind::AuthMethod => "auth-method",
+            RecordKind::BindingRule => "binding-rule",
         }
     }
 
@@ -184,6 +228,7 @@ impl TokenContent {
             local_to: None,
             create_time,
             expiration: None,
+            auth_method: None,
         }
     }
 }

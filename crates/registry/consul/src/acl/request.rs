@@ -1,4 +1,4 @@
-//! Parses and authorizes the requests that manage the stored tokens, policies and roles.
+//! Parses and authorizes the requests that read or change the stored ACLs.
 
 use super::records::RecordKind;
 use super::{AccessLevel, ResourceKind, TokenStore};
@@ -18,8 +18,10 @@ use serde_json::Value;
 ///
 /// 1. Bring the agent's copy up to date.
 /// 2. Answer a read with [`read`](AclRequest::read).
-/// 3. For a write, call [`plan_write`](AclRequest::plan_write), and commit the result in one multi.
-///    If the head has changed meanwhile, start over.
+/// 3. Check the [keys of a new auth method](AclRequest::new_auth_method_keys), and verify the
+///    [JWT of a login](AclRequest::jwt_to_verify).
+/// 4. For a write, call [`plan_write`](AclRequest::plan_write), and commit the result in one multi.
+///    If the head has changed meanwhile, or the plan is only one step, plan again.
 #[derive(Clone, Debug)]
 pub struct AclRequest<'r> {
     pub(super) request: &'r ApiRequest<'r>,
@@ -43,6 +45,8 @@ pub(crate) enum AclAction {
     Update,
     Clone,
     Delete,
+    Login,
+    Logout,
 }
 
 impl<'r> AclRequest<'r> {
@@ -91,7 +95,7 @@ impl<'r> AclRequest<'r> {
     /// Whether the request can take a permission away.
     #[must_use]
     pub fn may_revoke(&self) -> bool {
-        matches!(self.action, AclAction::Update | AclAction::Delete)
+        matches!(self.action, AclAction::Update | AclAction::Delete | AclAction::Logout)
     }
 
     /// Checks the request's token. Returns whether that token may see secrets.
@@ -99,8 +103,11 @@ impl<'r> AclRequest<'r> {
         if !store.is_enabled() {
             return Err(super::acl_disabled_error());
         }
-        if self.is_bootstrap() {
+        if self.is_bootstrap() || self.is_login() {
             return Ok(true);
+        }
+        if self.action == AclAction::Logout {
+            return self.token_to_log_out(store).map(|_| false);
         }
         let rules = store.resolve(&store.token_id(self.request.token_secret()))?;
         let access = if self.is_write() { AccessLevel::Write } else { AccessLevel::Read };

@@ -3,6 +3,7 @@
 //! A request is checked against this copy alone, so known tokens work without a quorum. A clone is
 //! cheap, and so is a change of one token. A token's permissions are computed when it is first used.
 
+use super::auth_methods::AuthMethod;
 use super::fetch::{AclFetch, AclUpdate};
 use super::records::{AclRecord, RecordContent, RecordKind, built_in_records};
 use super::{Policy, TokenId, TokenPermissions};
@@ -61,7 +62,8 @@ impl StoredAcls {
     /// The contents of the agent's file, which has no secrets.
     #[must_use]
     pub fn encode_copy(&self) -> Vec<u8> {
-        let records: Vec<AclRecord> = self.records.values().map(|it| it.without_secret()).collect();
+        let records: Vec<AclRecord> =
+            self.records.values().filter_map(|it| it.for_copy()).collect();
         serde_json::to_vec(&records).expect("memory never fails")
     }
 
@@ -136,12 +138,12 @@ impl StoredAcls {
         let mut records = BTreeMap::new();
         if is_complete {
             for (name, record) in &self.records {
-                records.insert(name.clone(), Some(record.without_secret()));
+                records.insert(name.clone(), record.for_copy());
             }
         } else {
             let missed = self.recent.range(first.unwrap_or(self.recent.len())..);
             for name in missed.flat_map(|update| update.znodes.iter()) {
-                let record = self.records.get(name).map(|record| record.without_secret());
+                let record = self.records.get(name).and_then(|record| record.for_copy());
                 records.insert(name.clone(), record);
             }
         }
@@ -234,9 +236,35 @@ impl StoredAcls {
     pub(super) fn records(&self, kind: RecordKind) -> impl Iterator<Item = &AclRecord> {
         let is_of_kind = move |record: &&Arc<AclRecord>| record.kind() == kind;
         let built_in = built_in_records().iter().filter(is_of_kind);
-        let stored = self.records.range(kind.znode_name("")..).map(|(_, record)| record);
-        let all = built_in.filter(|it| !self.has_znode(&it.znode_name()));
-        all.chain(stored.take_while(is_of_kind)).map(|it| &**it).filter(|it| !self.is_expired(it))
+        let all = built_in.filter(|it| !self.has_znode(&it.znode_name())).map(|it| &**it);
+        all.chain(self.stored_records(kind)).filter(|it| !self.is_expired(it))
+    }
+
+    /// The stored records of one kind, including expired tokens.
+    fn stored_records(&self, kind: RecordKind) -> impl Iterator<Item = &AclRecord> {
+        let records = self.records.range(kind.znode_name("")..).map(|(_, record)| &**record);
+        records.take_while(move |record| record.kind() == kind)
+    }
+
+    /// The binding rules or the tokens of an auth method, including expired ones.
+    pub(super) fn records_of_method(
+        &self,
+        kind: RecordKind,
+        method: &str,
+    ) -> impl Iterator<Item = &AclRecord> {
+        self.stored_records(kind).filter(move |record| record.belongs_to_method(method))
+    }
+
+    pub(super) fn auth_method(&self, name: &str) -> Option<(&AclRecord, &AuthMethod)> {
+        let record = self.record(RecordKind::AuthMethod, name)?;
+        let RecordContent::AuthMethod(method) = &record.content else { return None };
+        Some((record, method))
+    }
+
+    /// Whether an auth method has this name.
+    #[must_use]
+    pub fn has_auth_method(&self, name: &str) -> bool {
+        self.auth_method(name).is_some()
     }
 
     /// As in Consul, names ignore case.

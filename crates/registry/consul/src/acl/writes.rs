@@ -1,9 +1,10 @@
-//! Validates a write of a token, a policy or a role against the agent's copy, and plans its znodes.
+//! Validates a write of a record against the agent's copy, and plans its znodes.
 //!
 //! Invariant: no two records of one kind share an id, no two policies or roles share a name, and no
 //! two tokens share a secret.
 //! The check uses the copy, so the host must commit a plan only if the head is still the copy's.
 
+use super::auth_methods::{AuthMethod, take_method_name};
 use super::fetch::AclHead;
 use super::fields::{format_time, is_uuid, take_expiration, take_grants, take_links, take_time};
 use super::records::{
@@ -11,7 +12,7 @@ use super::records::{
     RecordContent, RecordKind, TokenContent,
 };
 use super::request::{AclAction, AclRequest, IMPORT_PARAMETER, bootstrap_refusal};
-use super::{Policy, StoredAcls, TokenStore};
+use super::{Policy, StoredAcls, TokenStore, VerifiedJwt};
 use crate::body::BodyFields;
 use crate::contract::ApiResponse;
 use crate::rejection::HttpRejection;
@@ -36,6 +37,8 @@ pub struct AclWriteInputs {
     pub revision: u64,
     /// Parses the rules of a policy.
     pub parse_rules: fn(&str) -> Result<Policy, String>,
+    /// The JWT of a login.
+    pub jwt: Option<VerifiedJwt>,
 }
 
 /// The znodes to write in one multi.
@@ -45,6 +48,8 @@ pub struct AclWritePlan {
     pub head: Vec<u8>,
     /// Children of the head, by name. Empty if there is nothing to write.
     pub records: Vec<(String, RecordWrite)>,
+    /// Whether the request needs another plan after this one has been committed.
+    pub is_partial: bool,
     pub(super) result: Value,
 }
 
@@ -59,10 +64,10 @@ pub enum RecordWrite {
     Delete,
 }
 
-struct WritePlanner<'a> {
-    request: &'a AclRequest<'a>,
-    stored: &'a StoredAcls,
-    inputs: &'a AclWriteInputs,
+pub(super) struct WritePlanner<'a> {
+    pub(super) request: &'a AclRequest<'a>,
+    pub(super) stored: &'a StoredAcls,
+    pub(super) inputs: &'a AclWriteInputs,
 }
 
 impl AclRequest<'_> {
@@ -86,24 +91,14 @@ impl AclRequest<'_> {
                 );
             }
             let planner = WritePlanner { request: self, stored: store.require_stored()?, inputs };
-            if self.action == AclAction::Delete {
-                planner.plan_deletion(store)
-            } else {
-                let record = planner.build_record()?;
-                if record.id == ANONYMOUS_ID && store.defines_anonymous {
-                    return invalid(
-                        "the agents' files define the anonymous token: change it there",
-                    );
-                }
-                if self.action == AclAction::Update {
-                    require_not_in_files(&record, store)?;
-                }
-                planner.plan_record(&record)
-            }
+            planner.plan(store)
         });
         let (records, result) = planned.map_err(|rejection| rejection.to_response())?;
-        let names = records.iter().map(|(name, _)| name.clone()).collect();
-        Ok(AclWritePlan { head: inputs.head.encode_next(inputs.revision, names), records, result })
+        let names: Vec<String> = records.iter().map(|(name, _)| name.clone()).collect();
+        let is_partial = self.action == AclAction::Delete
+            && names.last().is_some_and(|last| *last != self.kind.znode_name(self.subject));
+        let head = inputs.head.encode_next(inputs.revision, names);
+        Ok(AclWritePlan { head, records, is_partial, result })
     }
 
     /// The response to a write that the ensemble has committed with the zxid `index`.
@@ -124,15 +119,45 @@ impl AclRequest<'_> {
 }
 
 /// The znodes to write, and the JSON of the response.
-type PlannedRecords = (Vec<(String, RecordWrite)>, Value);
+pub(super) type PlannedRecords = (Vec<(String, RecordWrite)>, Value);
 
 impl WritePlanner<'_> {
+    fn plan(&self, store: &TokenStore) -> Result<PlannedRecords, HttpRejection> {
+        match self.request.action {
+            AclAction::Delete => self.plan_deletion(store),
+            AclAction::Login => self.plan_login(),
+            AclAction::Logout => self.plan_logout(store),
+            AclAction::Bootstrap
+            | AclAction::Create
+            | AclAction::Import
+            | AclAction::Update
+            | AclAction::Clone => self.plan_put(store),
+            AclAction::List | AclAction::Read | AclAction::ReadByName => {
+                invalid("the request writes no record")
+            }
+        }
+    }
+
+    fn plan_put(&self, store: &TokenStore) -> Result<PlannedRecords, HttpRejection> {
+        let record = self.build_record()?;
+        if record.id == ANONYMOUS_ID && store.defines_anonymous {
+            return invalid("the agents' files define the anonymous token: change it there");
+        }
+        if self.request.action == AclAction::Update {
+            require_not_in_files(&record, store)?;
+        }
+        self.plan_record(&record, RECORDS_MAX)
+    }
+
     /// Deleting a missing record succeeds, so that Vault can revoke a token that has expired.
     fn plan_deletion(&self, store: &TokenStore) -> Result<PlannedRecords, HttpRejection> {
         let AclRequest { kind, subject, .. } = *self.request;
         let Some(record) = self.stored.record(kind, subject) else {
             return Ok((Vec::new(), true.into()));
         };
+        if kind == RecordKind::AuthMethod {
+            return Ok(self.plan_method_deletion(record, store));
+        }
         if subject.starts_with(RESERVED_ID_PREFIX) {
             return invalid(format!(
                 "Delete operation not permitted on a built-in {}",
@@ -143,7 +168,11 @@ impl WritePlanner<'_> {
         Ok((vec![(record.znode_name(), RecordWrite::Delete)], true.into()))
     }
 
-    fn plan_record(&self, record: &AclRecord) -> Result<PlannedRecords, HttpRejection> {
+    pub(super) fn plan_record(
+        &self,
+        record: &AclRecord,
+        records_max: usize,
+    ) -> Result<PlannedRecords, HttpRejection> {
         let (name, old) = (record.znode_name(), self.stored.record(record.kind(), &record.id));
         let indexes = old.map_or((0, 0), |old| old.indexes);
         let secret = record.as_token().and_then(|token| token.secret.as_ref());
@@ -159,8 +188,8 @@ impl WritePlanner<'_> {
         }
         let deleted = self.expired_tokens(record);
         let is_new = !self.stored.has_znode(&name);
-        if is_new && self.stored.record_count() - deleted.len() >= RECORDS_MAX {
-            return invalid(format!("there are already {RECORDS_MAX} tokens, policies and roles"));
+        if is_new && self.stored.record_count() - deleted.len() >= records_max {
+            return invalid(format!("there are already {records_max} tokens, policies and roles"));
         }
         let write = if is_new { RecordWrite::Create(data) } else { RecordWrite::Replace(data) };
         let deletions = deleted.into_iter().map(|name| (name, RecordWrite::Delete));
@@ -183,32 +212,35 @@ impl WritePlanner<'_> {
     fn build_record(&self) -> Result<AclRecord, HttpRejection> {
         let AclRequest { request, action, kind, subject, .. } = *self.request;
         let mut fields = BodyFields::parse_optional(request.body)?;
-        let old = match action {
-            AclAction::Update | AclAction::Clone => Some(
-                self.stored.record(kind, subject).ok_or_else(|| self.request.not_found_error())?,
-            ),
-            AclAction::Bootstrap | AclAction::Create | AclAction::Import => None,
-            AclAction::List | AclAction::Read | AclAction::ReadByName | AclAction::Delete => {
-                return invalid("the request writes no record");
-            }
+        let old = if matches!(action, AclAction::Update | AclAction::Clone) {
+            Some(self.stored.record(kind, subject).ok_or_else(|| self.request.not_found_error())?)
+        } else {
+            None
         };
         let id = self.take_id(&mut fields, old)?;
-        let name = if kind == RecordKind::Token {
-            fields.take_string("Name")?
-        } else {
-            self.take_name(&mut fields, &id)?
+        let name = match kind {
+            RecordKind::Token => fields.take_string("Name")?,
+            RecordKind::Policy | RecordKind::Role => self.take_name(&mut fields, &id)?,
+            RecordKind::AuthMethod => id.clone(),
+            RecordKind::BindingRule => String::new(),
         };
         let mut description = fields.take_string("Description")?;
         let content = match (kind, old.filter(|_| action == AclAction::Clone)) {
             (RecordKind::Policy, _) => RecordContent::Policy(self.take_policy(&mut fields)?),
             (RecordKind::Role, _) => RecordContent::Role(take_grants(&mut fields, self.stored)?),
+            (RecordKind::AuthMethod, _) => {
+                RecordContent::AuthMethod(AuthMethod::take(&mut fields)?)
+            }
+            (RecordKind::BindingRule, _) => {
+                RecordContent::BindingRule(self.take_binding_rule(&mut fields, old)?)
+            }
             (RecordKind::Token, Some(original)) => {
                 if description.is_empty() {
                     description.clone_from(&original.description);
                 }
                 // Consul reads only the description of a clone.
                 fields = BodyFields::default();
-                RecordContent::Token(self.clone_token(original))
+                RecordContent::Token(self.clone_token(original)?)
             }
             (RecordKind::Token, None) if action == AclAction::Bootstrap => {
                 "Bootstrap Token (Global Management)".clone_into(&mut description);
@@ -230,7 +262,7 @@ impl WritePlanner<'_> {
         let imported_from = if action == AclAction::Import {
             request.parameter(IMPORT_PARAMETER).map(str::to_owned)
         } else {
-            old.filter(|old| old.id == id).and_then(|old| old.imported_from.clone())
+            self.stored.record(kind, &id).and_then(|old| old.imported_from.clone())
         };
         Ok(AclRecord { id, name, description, imported_from, indexes: (0, 0), content })
     }
@@ -240,7 +272,10 @@ impl WritePlanner<'_> {
         fields: &mut BodyFields,
         old: Option<&AclRecord>,
     ) -> Result<String, HttpRejection> {
-        let AclRequest { action, kind, .. } = *self.request;
+        let AclRequest { action, kind, subject, .. } = *self.request;
+        if kind == RecordKind::AuthMethod {
+            return take_method_name(fields, subject);
+        }
         let field = if kind == RecordKind::Token { "AccessorID" } else { "ID" };
         let (given, is_import) = (fields.take_string(field)?, action == AclAction::Import);
         let id = match old.filter(|_| action == AclAction::Update) {
@@ -323,14 +358,18 @@ impl WritePlanner<'_> {
         Ok(token)
     }
 
-    fn clone_token(&self, original: &AclRecord) -> TokenContent {
+    fn clone_token(&self, original: &AclRecord) -> Result<TokenContent, HttpRejection> {
+        // The clone would outlast the auth method and the logout.
+        if original.auth_method().is_some() {
+            return invalid("Cannot clone a token created from an auth method");
+        }
         let new = TokenContent::new(&self.inputs.secret, format_time(self.inputs.now));
         let Some(TokenContent { grants, roles, local_to, expiration, .. }) =
             original.as_token().cloned()
         else {
-            return new;
+            return Ok(new);
         };
-        TokenContent { grants, roles, local_to, expiration, ..new }
+        Ok(TokenContent { grants, roles, local_to, expiration, ..new })
     }
 
     fn take_token(
@@ -342,8 +381,9 @@ impl WritePlanner<'_> {
         if fields.take_is_set("Rules") || fields.take_is_set("Legacy") {
             return invalid("legacy tokens are not supported: put the rules into a policy");
         }
-        if fields.take_is_set("AuthMethod") {
-            return invalid("auth methods are not supported: create a token for each workload");
+        let auth_method = self.take_method_link(fields, old)?;
+        if auth_method.is_some() && self.request.action == AclAction::Create {
+            return invalid("AuthMethod field is disallowed outside of login");
         }
         fields.ignore(&["Type", "AuthMethodNamespace"]);
         let (secret, is_local) = (fields.take_string("SecretID")?, fields.take_bool("Local")?);
@@ -366,7 +406,7 @@ impl WritePlanner<'_> {
                 return invalid("ExpirationTime cannot be before CreateTime");
             }
             let local_to = is_local.then(|| self.stored.datacenter.clone());
-            TokenContent { local_to, expiration, ..self.new_token(&secret, accessor)? }
+            TokenContent { local_to, expiration, auth_method, ..self.new_token(&secret, accessor)? }
         };
         if let Some((time, _)) = created.filter(|_| self.request.action == AclAction::Import) {
             token.create_time = time;
@@ -378,7 +418,10 @@ impl WritePlanner<'_> {
 }
 
 /// The files take precedence, so a change of such a token would only seem to revoke it.
-fn require_not_in_files(record: &AclRecord, store: &TokenStore) -> Result<(), HttpRejection> {
+pub(super) fn require_not_in_files(
+    record: &AclRecord,
+    store: &TokenStore,
+) -> Result<(), HttpRejection> {
     if record.as_token().is_some_and(|token| store.is_in_files(&token.secret_hash)) {
         return invalid("the agents' files define this token too: remove it there first");
     }
@@ -390,7 +433,7 @@ fn invalid<T>(text: impl Into<String>) -> Result<T, HttpRejection> {
 }
 
 /// Of all kinds together. An agent that starts reads them all.
-const RECORDS_MAX: usize = 100_000;
+pub(super) const RECORDS_MAX: usize = 100_000;
 /// Leaves room for the head in a multi of 1 MB.
 const RECORD_MAX_BYTES: usize = 900_000;
 const NAME_MAX: usize = 256;

@@ -15,6 +15,8 @@ pub(crate) enum FieldType {
     Texts,
     /// A map of strings.
     Pairs,
+    /// A map of lists of strings.
+    Lists,
     /// A map of objects.
     Map(&'static [FieldSchema]),
     Object(&'static [FieldSchema]),
@@ -30,7 +32,9 @@ impl FieldType {
             FieldType::Number => json!(0),
             FieldType::Flag => json!(false),
             FieldType::Texts | FieldType::Objects(_) => json!([]),
-            FieldType::Pairs | FieldType::Map(_) | FieldType::Object(_) => json!({}),
+            FieldType::Pairs | FieldType::Lists | FieldType::Map(_) | FieldType::Object(_) => {
+                json!({})
+            }
         }
     }
 }
@@ -103,6 +107,10 @@ pub(crate) const ENTRY: &[FieldSchema] = &[
     ("Service", FieldType::Object(SERVICE)),
     ("Checks", FieldType::Objects(CHECK)),
 ];
+
+/// The mapped claims of a login.
+pub(crate) const CLAIMS: &[FieldSchema] =
+    &[("value", FieldType::Pairs), ("list", FieldType::Lists)];
 
 const ENDPOINT: &[FieldSchema] = &[("Address", FieldType::Text), ("Port", FieldType::Number)];
 const WEIGHTS: &[FieldSchema] = &[("Passing", FieldType::Number), ("Warning", FieldType::Number)];

@@ -162,11 +162,19 @@ impl Parser<'_> {
             }
             (
                 Operator::In | Operator::Contains,
-                FieldType::Text | FieldType::Texts | FieldType::Pairs | FieldType::Map(_),
+                FieldType::Text
+                | FieldType::Texts
+                | FieldType::Pairs
+                | FieldType::Lists
+                | FieldType::Map(_),
             ) => Ok(FieldPredicate::Has(value)),
             (
                 Operator::IsEmpty,
-                FieldType::Texts | FieldType::Pairs | FieldType::Map(_) | FieldType::Objects(_),
+                FieldType::Texts
+                | FieldType::Pairs
+                | FieldType::Lists
+                | FieldType::Map(_)
+                | FieldType::Objects(_),
             ) => Ok(FieldPredicate::IsEmpty),
             (Operator::Matches, FieldType::Text) => self.compile_regex(&value, at),
             (_, FieldType::Object(fields) | FieldType::Objects(fields)) => {
@@ -227,6 +235,10 @@ impl Parser<'_> {
                 FieldType::Pairs => {
                     is_key = true;
                     FieldType::Text
+                }
+                FieldType::Lists => {
+                    is_key = true;
+                    FieldType::Texts
                 }
                 FieldType::Map(fields) => {
                     is_key = true;

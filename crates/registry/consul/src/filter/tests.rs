@@ -163,6 +163,7 @@ fn filter_fields_match_response_fields() {
                 | FieldType::Number
                 | FieldType::Flag
                 | FieldType::Texts
+                | FieldType::Lists
                 | FieldType::Pairs => {}
             }
             let blank = field_type.zero_value();

@@ -87,6 +87,19 @@ pub(crate) static ROUTES: &[Route] = &[
     get(Prefix("/v1/acl/role/"), Acls(RecordKind::Role, AclAction::Read)),
     put(Prefix("/v1/acl/role/"), Acls(RecordKind::Role, AclAction::Update)),
     delete(Prefix("/v1/acl/role/"), Acls(RecordKind::Role, AclAction::Delete)),
+    // Auth methods, binding rules and logins. As in Consul, either PUT creates or replaces a method.
+    post(Exact("/v1/acl/login"), Acls(RecordKind::Token, AclAction::Login)),
+    post(Exact("/v1/acl/logout"), Acls(RecordKind::Token, AclAction::Logout)),
+    get(OptionalSlash("/v1/acl/auth-methods"), Acls(RecordKind::AuthMethod, AclAction::List)),
+    put(OptionalSlash("/v1/acl/auth-method"), Acls(RecordKind::AuthMethod, AclAction::Create)),
+    get(Prefix("/v1/acl/auth-method/"), Acls(RecordKind::AuthMethod, AclAction::Read)),
+    put(Prefix("/v1/acl/auth-method/"), Acls(RecordKind::AuthMethod, AclAction::Create)),
+    delete(Prefix("/v1/acl/auth-method/"), Acls(RecordKind::AuthMethod, AclAction::Delete)),
+    get(OptionalSlash("/v1/acl/binding-rules"), Acls(RecordKind::BindingRule, AclAction::List)),
+    put(OptionalSlash("/v1/acl/binding-rule"), Acls(RecordKind::BindingRule, AclAction::Create)),
+    get(Prefix("/v1/acl/binding-rule/"), Acls(RecordKind::BindingRule, AclAction::Read)),
+    put(Prefix("/v1/acl/binding-rule/"), Acls(RecordKind::BindingRule, AclAction::Update)),
+    delete(Prefix("/v1/acl/binding-rule/"), Acls(RecordKind::BindingRule, AclAction::Delete)),
     // What the crate `agent` serves itself.
     any_method(Exact(KEYRING_PATH), Agent(AgentEndpoint::Keyring)),
     any_method(Exact("/v1/agent/metrics"), Agent(AgentEndpoint::Metrics)),
@@ -107,13 +120,6 @@ pub(crate) static ROUTES: &[Route] = &[
     unsupported("/v1/semaphore", MissingFeature::Locks),
     unsupported("/v1/event", MissingFeature::Events),
     unsupported("/v1/query", MissingFeature::PreparedQueries),
-    unsupported("/v1/acl/login", MissingFeature::AuthMethods),
-    unsupported("/v1/acl/logout", MissingFeature::AuthMethods),
-    unsupported("/v1/acl/oidc", MissingFeature::AuthMethods),
-    unsupported("/v1/acl/auth-method", MissingFeature::AuthMethods),
-    unsupported("/v1/acl/auth-methods", MissingFeature::AuthMethods),
-    unsupported("/v1/acl/binding-rule", MissingFeature::AuthMethods),
-    unsupported("/v1/acl/binding-rules", MissingFeature::AuthMethods),
     unsupported("/v1/acl", MissingFeature::OtherAcls),
     unsupported("/v1/connect", MissingFeature::ServiceMesh),
     unsupported("/v1/agent/connect", MissingFeature::ServiceMesh),
@@ -150,6 +156,10 @@ const fn get(path: PathPattern, handler: Handler) -> Route {
 
 const fn put(path: PathPattern, handler: Handler) -> Route {
     Route { method: Some("PUT"), path, handler }
+}
+
+const fn post(path: PathPattern, handler: Handler) -> Route {
+    Route { method: Some("POST"), path, handler }
 }
 
 const fn delete(path: PathPattern, handler: Handler) -> Route {

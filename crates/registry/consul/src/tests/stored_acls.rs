@@ -1,9 +1,11 @@
 //! The API for tokens, policies and roles, over a map in place of the ensemble.
 
+mod login;
+
 use super::{Agent, text};
 use crate::acl::{
     AccessLevel, AclFetchStep, AclHead, AclRequest, AclWriteInputs, AgentTokenKind, Policy,
-    RecordWrite, ResourceKind, StoredAcls, TokenStore,
+    RecordWrite, ResourceKind, StoredAcls, TokenStore, VerifiedJwt,
 };
 use crate::{ApiRequest, ApiResponse, SideEffect};
 use base::WallTime;
@@ -64,8 +66,31 @@ impl Site {
         }
     }
 
-    fn send(&mut self, token: &str, line: &str, body: &Value) -> ApiResponse {
-        let ((method, path), body) = (line.split_once(' ').unwrap(), body.to_string());
+    /// Takes the `BearerToken` of a login as the JSON of its claims.
+    fn verify_jwt(&self, request: &AclRequest<'_>) -> Result<Option<VerifiedJwt>, ApiResponse> {
+        if !request.is_login() {
+            return Ok(None);
+        }
+        let (jwt, rules) = request.jwt_to_verify(&self.agent.site.acl)?;
+        Ok(Some(VerifiedJwt { rules, claims: serde_json::from_str(&jwt).unwrap() }))
+    }
+
+    fn write_inputs(&self, jwt: Option<VerifiedJwt>) -> AclWriteInputs {
+        let now = self.agent.site.acl.stored.as_ref().unwrap().clock;
+        AclWriteInputs {
+            head: self.head.clone(),
+            head_written: now,
+            now,
+            id: uuid(self.index),
+            secret: uuid(1_000_000 + self.index),
+            revision: self.index,
+            parse_rules,
+            jwt,
+        }
+    }
+
+    fn send(&mut self, token: &str, line: &str, json: &Value) -> ApiResponse {
+        let ((method, path), body) = (line.split_once(' ').unwrap(), json.to_string());
         let target = format!("/v1/acl/{path}");
         let request = ApiRequest {
             token: Some(token),
@@ -80,17 +105,9 @@ impl Site {
             return parsed.read(&self.agent.site.acl);
         }
         self.index += 1;
-        let (index, now) = (self.index, self.copy().clock);
-        let inputs = AclWriteInputs {
-            head: self.head.clone(),
-            head_written: now,
-            now,
-            id: uuid(index),
-            secret: uuid(1000 + index),
-            revision: index,
-            parse_rules,
-        };
-        let plan = match parsed.plan_write(&self.agent.site.acl, &inputs) {
+        let index = self.index;
+        let inputs = self.verify_jwt(&parsed).map(|jwt| self.write_inputs(jwt));
+        let plan = match inputs.and_then(|it| parsed.plan_write(&self.agent.site.acl, &it)) {
             Ok(plan) => plan,
             Err(response) => return response,
         };
@@ -105,9 +122,14 @@ impl Site {
                 }
                 RecordWrite::Delete => assert!(self.znodes.remove(&name).is_some()),
             }
+        }
+        if !plan.records.is_empty() {
             self.head = AclHead::decode(&plan.head, index).unwrap();
         }
         self.fetch();
+        if plan.is_partial {
+            return self.send(token, line, json);
+        }
         parsed.written_response(plan, index)
     }
 
@@ -272,7 +294,7 @@ fn invalid_writes_are_refused_and_change_nothing() {
         (&format!("PUT token/{}", uuid(8)), json!({}), "ACL not found"),
         (&format!("DELETE token/{}", uuid(3)), Value::Null, "files define this token"),
         ("PUT bootstrap", Value::Null, "ACL bootstrap no longer allowed"),
-        ("PUT login", Value::Null, "create a token for each workload"),
+        ("POST oidc/auth-url", Value::Null, "not supported"),
     ] {
         let response = site.send("root", line, &body);
         assert!(

@@ -6,6 +6,7 @@ mod configuration;
 mod dev;
 mod failures;
 mod full_server;
+mod logins;
 #[cfg(target_os = "linux")]
 mod memory;
 mod moves;

@@ -96,13 +96,20 @@ impl HttpApi {
         forwarder: &Forwarder,
         request: &ApiRequest<'_>,
     ) -> ApiResponse {
+        // A server of release 1.2 would refuse an auth method with a misleading error.
+        let parsed = self
+            .0
+            .host
+            .with_core(|core, now, _| AclRequest::parse(request, core.agent_info(), now));
+        if let Some(Ok(parsed)) = &parsed
+            && let Err(response) = self.require_support_for(parsed)
+        {
+            return response;
+        }
         let response = forwarder.forward(request).await;
         if request.method != "GET" && response.status == 200 {
             forwarder.try_refresh_acls().await;
-            let may_revoke = self.0.host.with_core(|core, now, _| {
-                let parsed = AclRequest::parse(request, core.agent_info(), now);
-                !matches!(parsed, Some(Ok(parsed)) if !parsed.may_revoke())
-            });
+            let may_revoke = !matches!(parsed, Some(Ok(parsed)) if !parsed.may_revoke());
             if may_revoke {
                 self.0.host.save_acl_copy().await;
             }

@@ -3,6 +3,7 @@
 use super::{CATALOG_WAIT, HttpApi};
 use crate::api::server_metrics::Timer;
 use crate::from_consul::key_move::forward_to_consul;
+use crate::store::cluster_view::ClusterView;
 use crate::store::ensemble::KeysHome;
 use consul::acl::{AclRequest, NO_ACL_STORE};
 use consul::{ApiRequest, ApiResponse, EnsembleAction, EnsembleRequest};
@@ -10,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 impl HttpApi {
-    /// Handles a request if it manages tokens, policies or roles.
+    /// Handles a request if it reads or changes the stored ACLs.
     pub(super) async fn answer_acl_request(
         &self,
         request: &ApiRequest<'_>,
@@ -38,7 +39,18 @@ impl HttpApi {
         if let Err(response) = self.require_one_store().await {
             return Some(response);
         }
+        if let Err(response) = self.require_support_for(&parsed) {
+            return Some(response);
+        }
         Some(ensemble.handle_acl_request(&parsed).await)
+    }
+
+    /// Refuses a record that some agents are too old for.
+    pub(super) fn require_support_for(&self, request: &AclRequest<'_>) -> Result<(), ApiResponse> {
+        if request.new_auth_method_keys().is_none() {
+            return Ok(());
+        }
+        ClusterView::current(&self.0.host).require_login_support()
     }
 
     /// Handles a request if it is for keys or sessions, and this agent has an ensemble.

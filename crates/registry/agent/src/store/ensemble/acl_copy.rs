@@ -135,7 +135,7 @@ async fn read_records(
     for (name, read) in names.iter().zip(reads) {
         let Some((data, stat)) = if_there(read.await)? else { continue };
         if !fetch.add_record(name, &data, (to_unsigned(stat.czxid), to_unsigned(stat.mzxid))) {
-            tracing::error!(parent, name, "ignoring a znode that is no token, policy or role");
+            tracing::error!(parent, name, "ignoring a znode that is no record of the ACLs");
         }
     }
     Ok(())

@@ -1,13 +1,16 @@
-//! Executes the requests that manage the stored tokens, policies and roles.
+//! Executes the requests that read or change the stored ACLs.
 
 use super::operations::{ATTEMPTS_MAX, result_zxid};
 use super::{EnsembleClient, EnsembleError, REQUEST_MAX, RETRY_DELAY};
 use crate::config::acl_files::parse_rules;
 use crate::host::clock::wall_time;
 use crate::host::start::{new_id, random_seeded_rng};
+use crate::store::jwt::{check_key_download, check_key_settings};
 use base::WallTime;
 use consul::ApiResponse;
-use consul::acl::{AclRequest, AclWriteInputs, AclWritePlan, RecordWrite, bootstrap_refusal};
+use consul::acl::{
+    AclRequest, AclWriteInputs, AclWritePlan, RecordWrite, VerifiedJwt, bootstrap_refusal,
+};
 use quorate_client::{Acl, Client, Error, Stat, Transaction, ZnodeMode};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -33,8 +36,42 @@ impl EnsembleClient {
     }
 
     async fn write_acls(&self, request: &AclRequest<'_>) -> Result<ApiResponse, EnsembleError> {
+        check_auth_method_keys(request).await.map_err(|why| {
+            EnsembleError::Denied(ApiResponse::text(400, &format!("Invalid Auth Method: {why}")))
+        })?;
+        let jwt = if request.is_login() { Some(self.verify_jwt(request).await?) } else { None };
+        loop {
+            let (plan, index) = self.write_one_plan(request, jwt.as_ref()).await?;
+            if plan.is_partial {
+                continue;
+            }
+            if request.may_revoke() {
+                self.0.host.save_acl_copy().await;
+            }
+            return Ok(request.written_response(plan, index));
+        }
+    }
+
+    /// It may download keys, so it runs before the login joins the queue of writes.
+    async fn verify_jwt(&self, request: &AclRequest<'_>) -> Result<VerifiedJwt, EnsembleError> {
+        drop(self.refresh_acls().await?);
+        let store = self.0.host.acl();
+        let (jwt, rules) = request.jwt_to_verify(&store).map_err(EnsembleError::Denied)?;
+        let stored = store.stored.as_ref().ok_or(EnsembleError::OpenZnodes)?;
+        let verified = self.0.jwt_verifier.verify(&jwt, rules, stored).await;
+        verified.map_err(|error| EnsembleError::Denied(error.http_response()))
+    }
+
+    /// Plans and commits a write, and makes it take effect on this agent. Also returns its zxid.
+    async fn write_one_plan(
+        &self,
+        request: &AclRequest<'_>,
+        jwt: Option<&VerifiedJwt>,
+    ) -> Result<(AclWritePlan, u64), EnsembleError> {
         let client = self.connected_client().await?;
         let acl = self.wait_for_private_acl(&client).await?;
+        let queued = timeout(QUEUE_WAIT_MAX, self.0.acl_writes.lock()).await;
+        let _turn = queued.map_err(|_| EnsembleError::Busy)?;
         for attempt in 1..=ATTEMPTS_MAX {
             let pass = self.refresh_acls().await?;
             if request.is_bootstrap() && pass.found.is_none() {
@@ -53,13 +90,15 @@ impl EnsembleClient {
                 secret: new_id(),
                 revision: rng.next_u64(),
                 parse_rules,
+                jwt: jwt.cloned(),
             };
             if is_current {
                 let plan = request.plan_write(&store, &inputs).map_err(EnsembleError::Denied)?;
                 if let Some(index) = self.commit_acl_plan(&client, &plan, stat, &acl).await? {
                     drop(pass);
-                    self.apply_own_write(request).await;
-                    return Ok(request.written_response(plan, index));
+                    // The next write here waits for this pass, so other agents get their chance.
+                    self.try_refresh_acls().await;
+                    return Ok((plan, index));
                 }
             }
             drop(pass);
@@ -67,14 +106,6 @@ impl EnsembleClient {
             sleep(Duration::from_millis(rng.below(2 * attempt as u64))).await;
         }
         Err(EnsembleError::Busy)
-    }
-
-    /// Makes a write take effect on this agent before the client learns of it.
-    async fn apply_own_write(&self, request: &AclRequest<'_>) {
-        self.try_refresh_acls().await;
-        if request.may_revoke() {
-            self.0.host.save_acl_copy().await;
-        }
     }
 
     /// The agents protect the znodes shortly after they first connect.
@@ -147,3 +178,13 @@ impl EnsembleClient {
         }
     }
 }
+
+async fn check_auth_method_keys(request: &AclRequest<'_>) -> Result<(), String> {
+    let Some(keys) = request.new_auth_method_keys() else { return Ok(()) };
+    check_key_settings(&keys)?;
+    // During a move from Consul, the issuer may be down, or its name may not resolve yet.
+    if request.is_import() { Ok(()) } else { check_key_download(&keys).await }
+}
+
+/// An agent that forwards a write waits twice as long.
+const QUEUE_WAIT_MAX: Duration = Duration::from_secs(30);
