@@ -1,4 +1,4 @@
-//! Copies the tokens, policies and roles of a Consul datacenter, with their ids and secrets.
+//! Copies the ACLs of a Consul datacenter, with their ids and secrets.
 //!
 //! It can run again at any time. It then also deletes what it has imported earlier and Consul no
 //! longer has, or has changed in a way that the agent refuses. So a permission that was revoked in
@@ -6,7 +6,7 @@
 //!
 //! Invariant: nothing is written until Consul has returned all records, with their secrets.
 
-use consul::acl::{IMPORT_PARAMETER, RESERVED_ID_PREFIX, SERVER_TOKEN_ID};
+use consul::acl::{IMPORT_PARAMETER, RESERVED_ID_PREFIX, SERVER_TOKEN_ID, check_auth_method, check_binding_rule};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -16,8 +16,9 @@ use web::percent_encode;
 /// The result of an import.
 #[derive(Debug, Default)]
 pub struct AclImportReport {
-    /// How many policies, roles and tokens the agent now has from Consul.
-    pub imported: [usize; 3],
+    /// How many policies, roles, auth methods, binding rules and tokens the agent now has from
+    /// Consul.
+    pub imported: [usize; 5],
     /// How many earlier imports were deleted.
     pub deleted: usize,
     /// The records that were left out, each with the reason.
@@ -28,20 +29,31 @@ pub struct AclImportReport {
 pub(crate) type SendRequest<'a> =
     &'a (dyn Fn(Method, &str, &str) -> Result<(u16, String), String> + Sync);
 
-/// All policies, roles and tokens of a Consul datacenter.
+/// All ACLs of a Consul datacenter.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
 pub(crate) struct ConsulAcls {
     datacenter: String,
-    /// In the order of [`KINDS`].
+    /// The policies, the roles and the tokens.
     records: [Vec<Value>; 3],
+    /// An export of release 1.2 has neither of these.
+    #[serde(default)]
+    auth_methods: Vec<Value>,
+    #[serde(default)]
+    binding_rules: Vec<Value>,
     /// What cannot be imported.
     problems: Vec<String>,
 }
 
-/// The endpoints of one kind of record: for the list, and for one record. Then its id's field.
-const KINDS: [(&str, &str, &str); 3] =
-    [("policies", "policy", "ID"), ("roles", "role", "ID"), ("tokens", "token", "AccessorID")];
+/// The endpoints of one kind of record: for the list, and for one record. Then its id's field. A
+/// record refers only to those of earlier kinds.
+const KINDS: [(&str, &str, &str); 5] = [
+    ("policies", "policy", "ID"),
+    ("roles", "role", "ID"),
+    ("auth-methods", "auth-method", "Name"),
+    ("binding-rules", "binding-rule", "ID"),
+    ("tokens", "token", "AccessorID"),
+];
 
 /// Imports the ACLs of `consul` into `agent`. Both need a token with `acl = "write"`.
 ///
@@ -58,8 +70,33 @@ impl ConsulAcls {
     pub(crate) fn read(consul: SendRequest<'_>) -> Result<ConsulAcls, String> {
         // Consul sorts this list by distance, so its own datacenter comes first.
         let datacenter = text(&get_json(consul, "/v1/catalog/datacenters")?[0]).to_owned();
-        let records = read_consul(consul)?;
-        Ok(ConsulAcls { datacenter, records, problems: auth_method_problems(consul)? })
+        let [policies, roles, auth_methods, binding_rules, tokens] = read_consul(consul)?;
+        let records = [policies, roles, tokens];
+        let mut acls =
+            ConsulAcls { datacenter, records, auth_methods, binding_rules, problems: Vec::new() };
+        acls.leave_out_unsupported_logins();
+        Ok(acls)
+    }
+
+    /// Names each auth method and binding rule that agents refuse. The workloads that need one would
+    /// get no token after the move. The rules of such a method go with it.
+    fn leave_out_unsupported_logins(&mut self) {
+        let rules = std::mem::take(&mut self.binding_rules);
+        for method in std::mem::take(&mut self.auth_methods) {
+            if let Err(why) = check_auth_method(&method) {
+                self.problems.push(format!("{}: {why}", record_label(&method)));
+                continue;
+            }
+            let name = text(&method["Name"]);
+            for rule in rules.iter().filter(|it| text(&it["AuthMethod"]).eq_ignore_ascii_case(name))
+            {
+                match check_binding_rule(&method, rule) {
+                    Ok(()) => self.binding_rules.push(rule.clone()),
+                    Err(why) => self.problems.push(format!("{}: {why}", record_label(rule))),
+                }
+            }
+            self.auth_methods.push(method);
+        }
     }
 
     /// The lists of all kinds. They change whenever a record does.
@@ -67,7 +104,7 @@ impl ConsulAcls {
         ConsulAcls::list_paths().iter().map(|path| get_json(consul, path)).collect()
     }
 
-    pub(crate) fn list_paths() -> [String; 3] {
+    pub(crate) fn list_paths() -> [String; 5] {
         KINDS.map(|(list, ..)| format!("/v1/acl/{list}"))
     }
 
@@ -85,7 +122,9 @@ impl ConsulAcls {
     }
 
     pub(crate) fn write(self, agent: SendRequest<'_>) -> Result<AclImportReport, String> {
-        let ConsulAcls { datacenter, records, problems } = self;
+        let ConsulAcls { datacenter, records, auth_methods, binding_rules, problems } = self;
+        let [policies, roles, tokens] = records;
+        let records = [policies, roles, auth_methods, binding_rules, tokens];
         let source = format!("{IMPORT_PARAMETER}={}", percent_encode(&datacenter));
         let mut report = AclImportReport { problems, ..AclImportReport::default() };
         let mut earlier_ids = BTreeSet::new();
@@ -145,12 +184,14 @@ fn record_label(record: &Value) -> String {
     match record["AccessorID"].as_str() {
         Some("") => format!("token {:?}", text(&record["Description"])),
         Some(accessor) => format!("token {accessor} ({:?})", text(&record["Description"])),
+        None if record["Type"].is_string() => format!("auth method {:?}", text(&record["Name"])),
+        None if record["BindType"].is_string() => format!("binding rule {}", text(&record["ID"])),
         None => format!("{:?} ({})", text(&record["Name"]), text(&record["ID"])),
     }
 }
 
-fn read_consul(consul: SendRequest<'_>) -> Result<[Vec<Value>; 3], String> {
-    let mut all: [Vec<Value>; 3] = Default::default();
+fn read_consul(consul: SendRequest<'_>) -> Result<[Vec<Value>; 5], String> {
+    let mut all: [Vec<Value>; 5] = Default::default();
     for ((list, word, id), records) in KINDS.into_iter().zip(&mut all) {
         for stub in items(&get_json(consul, &format!("/v1/acl/{list}"))?) {
             let id = text(&stub[id]);
@@ -186,18 +227,6 @@ fn read_consul(consul: SendRequest<'_>) -> Result<[Vec<Value>; 3], String> {
     Ok(all)
 }
 
-/// Names each auth method. Workloads that log in with one would get no token after the move.
-fn auth_method_problems(consul: SendRequest<'_>) -> Result<Vec<String>, String> {
-    let methods = match consul(Method::GET, "/v1/acl/auth-methods", "")? {
-        (200, body) => serde_json::from_str(&body).map_err(|error| error.to_string())?,
-        // Consul before 1.5, and Quorate, have no auth methods.
-        (404 | 501, _) => Value::Null,
-        (_, why) => return Err(why),
-    };
-    let advice = "auth methods are not supported; give its workloads tokens";
-    Ok(items(&methods).map(|it| format!("auth method {:?}: {advice}", text(&it["Name"]))).collect())
-}
-
 fn record_path(word: &str, id: &str) -> String {
     format!("/v1/acl/{word}/{}", percent_encode(id))
 }
@@ -219,19 +248,38 @@ pub(crate) fn text(value: &Value) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use super::import_acls;
+    use super::{ConsulAcls, Method, import_acls};
+    use serde_json::json;
+
+    fn respond(_: Method, path: &str, _: &str) -> Result<(u16, String), String> {
+        let config = json!({ "JWKSURL": "http://nomad/keys" });
+        let rule = |id, method, kind| json!({ "ID": id, "AuthMethod": method, "BindType": kind, "BindName": "shop" });
+        let body = match path.trim_start_matches("/v1/acl/") {
+            "/v1/catalog/datacenters" => json!(["dc1"]),
+            "auth-methods" => json!([{ "Name": "minikube" }, { "Name": "nomad" }]),
+            "auth-method/minikube" => json!({ "Name": "minikube", "Type": "kubernetes" }),
+            "auth-method/nomad" => json!({ "Name": "nomad", "Type": "jwt", "Config": config }),
+            "binding-rules" => json!([{ "ID": "a" }, { "ID": "b" }, { "ID": "c" }]),
+            "binding-rule/a" => rule("a", "minikube", "role"),
+            "binding-rule/b" => rule("b", "nomad", "role"),
+            "binding-rule/c" => rule("c", "nomad", "templated-policy"),
+            _ => json!([]),
+        };
+        Ok((200, body.to_string()))
+    }
 
     #[test]
-    fn an_import_names_the_auth_methods_that_it_leaves_out() {
-        let respond = |_, path: &str, _: &str| {
-            let body = match path {
-                "/v1/catalog/datacenters" => r#"["dc1"]"#,
-                "/v1/acl/auth-methods" => r#"[{"Name":"minikube","Type":"kubernetes"}]"#,
-                _ => "[]",
-            };
-            Ok((200, body.to_owned()))
-        };
-        let problems = import_acls(&respond, &respond).unwrap().problems;
-        assert!(matches!(&problems[..], [it] if it.starts_with("auth method \"minikube\": ")));
+    fn an_import_names_the_auth_methods_and_rules_that_it_leaves_out() {
+        let report = import_acls(&respond, &respond).unwrap();
+        let named = report.problems.iter().map(|it| it.split_once(':').unwrap().0);
+        assert_eq!(named.collect::<Vec<_>>(), ["auth method \"minikube\"", "binding rule c"]);
+        assert_eq!(report.imported, [0, 0, 1, 1, 0]);
+    }
+
+    #[test]
+    fn an_export_of_release_1_2_is_imported() {
+        let export = r#"{"Datacenter":"dc1","Records":[[],[],[{"AccessorID":"a"}]],"Problems":[]}"#;
+        let acls: ConsulAcls = serde_json::from_str(export).unwrap();
+        assert_eq!(acls.write(&respond).unwrap().imported, [0, 0, 0, 0, 1]);
     }
 }

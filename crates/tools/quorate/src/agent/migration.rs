@@ -134,14 +134,25 @@ fn read_export(path: &Path) -> Result<ConsulExport, String> {
 }
 
 fn acl_report_json(report: &AclImportReport) -> Value {
-    let AclImportReport { imported: [policies, roles, tokens], deleted, problems } = report;
-    let imported = json!({ "policies": policies, "roles": roles, "tokens": tokens });
+    let AclImportReport { imported, deleted, problems } = report;
+    let [policies, roles, methods, rules, tokens] = imported;
+    let imported = json!({
+        "policies": policies,
+        "roles": roles,
+        "auth_methods": methods,
+        "binding_rules": rules,
+        "tokens": tokens,
+    });
     json!({ "imported": imported, "deleted": deleted, "problems": problems })
 }
 
 fn print_acl_report(report: &AclImportReport, out: &mut impl Write) -> std::io::Result<()> {
-    let AclImportReport { imported: [policies, roles, tokens], deleted, problems } = report;
+    let AclImportReport { imported, deleted, problems } = report;
+    let [policies, roles, methods, rules, tokens] = imported;
     writeln!(out, "imported: policies {policies}, roles {roles}, tokens {tokens}")?;
+    if *methods > 0 {
+        writeln!(out, "imported: auth methods {methods}, binding rules {rules}")?;
+    }
     writeln!(out, "deleted, because Consul no longer has them: {deleted}")?;
     for problem in problems {
         writeln!(out, "left out: {}", escape_unprintable(problem))?;

@@ -259,6 +259,9 @@ mod tests {
                 "/v1/acl/token/self" => json!({ "Policies": [{ "ID": MANAGEMENT_POLICY_ID }] }),
                 "/v1/catalog/datacenters" => json!(["dc1"]),
                 "/v1/acl/auth-methods" => json!([{ "Name": "minikube" }]),
+                "/v1/acl/auth-method/minikube" => {
+                    json!({ "Name": "minikube", "Type": "kubernetes" })
+                }
                 "/v1/query" => json!([{ "Name": "nearest", "ID": "q" }]),
                 _ => responses.get(path).cloned().unwrap_or(json!([])),
             };
