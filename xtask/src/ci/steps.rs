@@ -274,6 +274,7 @@ fn release_steps() -> impl Iterator<Item = Step> {
         ),
         step("consul-move", "tests/interop/registry/move-from-consul \"$QUORATE_BIN\""),
         step("consul-servers", "tests/interop/registry/replace-servers \"$QUORATE_BIN\""),
+        step("nomad", "tests/interop/registry/nomad \"$QUORATE_BIN\""),
         step("patroni", "tests/interop/registry/patroni \"$QUORATE_BIN\""),
         step("sites", "tests/interop/registry/sites \"$QUORATE_BIN\""),
         step(
