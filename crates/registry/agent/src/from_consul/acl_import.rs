@@ -6,7 +6,9 @@
 //!
 //! Invariant: nothing is written until Consul has returned all records, with their secrets.
 
-use consul::acl::{IMPORT_PARAMETER, RESERVED_ID_PREFIX, SERVER_TOKEN_ID, check_auth_method, check_binding_rule};
+use consul::acl::{
+    IMPORT_PARAMETER, RESERVED_ID_PREFIX, SERVER_TOKEN_ID, check_auth_method, check_binding_rule,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;

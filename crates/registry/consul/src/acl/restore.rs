@@ -79,6 +79,7 @@ impl SavedAcls {
             // The names of many such steps would not fit into the head.
             head: head.without_history().encode_next(revision, names),
             records: step.iter().map(Change::to_write).collect(),
+            is_partial: false,
             result: Value::Null,
         }
     }

@@ -99,6 +99,7 @@ impl TrialAgent {
             secret: new_id(),
             revision: self.index,
             parse_rules,
+            jwt: None,
         };
         let plan = match request.plan_write(&self.info.acl, &inputs) {
             Ok(plan) => plan,
