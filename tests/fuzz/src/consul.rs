@@ -88,6 +88,7 @@ pub(crate) fn acl_write(data: &[u8]) {
         secret: "22222222-2222-2222-2222-222222222222".to_owned(),
         revision: 1,
         parse_rules: agent::parse_rules,
+        jwt: None,
     };
     let Some(Ok(parsed)) = AclRequest::parse(&request, &agent_info, Time::ZERO) else { return };
     let Ok(plan) = parsed.plan_write(&agent_info.acl, &inputs) else { return };

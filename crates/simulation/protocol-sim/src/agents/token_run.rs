@@ -297,6 +297,7 @@ impl StoredTokenRun {
             secret: String::new(),
             revision: self.rng.next_u64(),
             parse_rules,
+            jwt: None,
         };
         let parsed = AclRequest::parse(&request, info, Time::ZERO).expect("the endpoint exists");
         let plan =

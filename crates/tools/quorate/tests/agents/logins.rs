@@ -36,7 +36,11 @@ fn try_login(agent: &Agent, jwt: &str) -> String {
 
 /// Returns the secret of the new token.
 fn login(agent: &Agent, jwt: &str) -> String {
-    let response = try_login(agent, jwt);
+    let mut response = try_login(agent, jwt);
+    // On a busy machine, a login may wait too long for those before it.
+    while response.contains("are queued: try again") {
+        response = try_login(agent, jwt);
+    }
     assert_eq!(status(&response), "200", "{response}");
     let token: Value = serde_json::from_str(response.split_once("\r\n\r\n").unwrap().1).unwrap();
     token["SecretID"].as_str().unwrap().to_owned()
@@ -64,15 +68,20 @@ fn many_workloads_log_in_at_once_and_their_tokens_go_with_the_auth_method() {
     let logout = client.send(&format!("POST /v1/acl/logout?token={secret}"), "", "");
     assert!(status(&logout) == "200" && !is_known(&client, &secret));
 
-    let agents = [&servers[0], &servers[1], &servers[2], &client];
+    // One server gets more writes at once than each has attempts, and the others compete with it.
+    let agents = [vec![&servers[0]; 55], [&servers[1], &servers[2], &client].repeat(3)].concat();
     let secrets: Vec<String> = std::thread::scope(|scope| {
         let (jwt, mut logins) = (&jwt, Vec::new());
-        for agent in agents.repeat(70) {
+        for agent in agents {
             logins.push(scope.spawn(move || login(agent, jwt)));
         }
         logins.into_iter().map(|login| login.join().unwrap()).collect()
     });
     assert!(secrets.iter().all(|secret| is_known(&client, secret)));
+    // The deletion of this many tokens takes two writes.
+    for _ in secrets.len()..260 {
+        login(&client, &jwt);
+    }
     let deleted = client.send("DELETE /v1/acl/auth-method/jobs?token=root", "", "");
     assert_eq!(status(&deleted), "200");
     assert!(!is_known(&client, &secrets[0]) && !reads_own_keys(&servers[0], &secrets[0]));

@@ -71,7 +71,10 @@ impl EnsembleClient {
         let client = self.connected_client().await?;
         let acl = self.wait_for_private_acl(&client).await?;
         let queued = timeout(QUEUE_WAIT_MAX, self.0.acl_writes.lock()).await;
-        let _turn = queued.map_err(|_| EnsembleError::Busy)?;
+        let _turn = queued.map_err(|_| {
+            let text = "too many logins and other changes of ACLs are queued: try again";
+            EnsembleError::Denied(ApiResponse::text(500, text))
+        })?;
         for attempt in 1..=ATTEMPTS_MAX {
             let pass = self.refresh_acls().await?;
             if request.is_bootstrap() && pass.found.is_none() {
