@@ -147,6 +147,13 @@ class NomadSite:
             raise OSError(f"nomad {' '.join(words)}: {done.stdout}{done.stderr}")
         return done.stdout
 
+    def consul(self, *words: str, host: Host | None = None) -> str:
+        """Runs a subcommand of `consul` that must succeed, by default on the worker. Returns its output."""
+        done = (host or self.worker).consul(*words, token=ROOT)
+        if done.returncode:
+            raise OSError(f"consul {' '.join(words)}: {done.stdout}{done.stderr}")
+        return done.stdout
+
     def nomad_api(self, path: str) -> object:
         with urllib.request.urlopen(NOMAD_URL + path, timeout=PATIENCE) as response:
             return json.load(response)
