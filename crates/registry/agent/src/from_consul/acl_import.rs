@@ -80,8 +80,8 @@ impl ConsulAcls {
         Ok(acls)
     }
 
-    /// Names each auth method and binding rule that agents refuse. The workloads that need one would
-    /// get no token after the move. The rules of such a method go with it.
+    /// Names each auth method and binding rule that agents refuse. The workloads that need one
+    /// would get no token after the move. The rules of such a method go with it.
     fn leave_out_unsupported_logins(&mut self) {
         let rules = std::mem::take(&mut self.binding_rules);
         for method in std::mem::take(&mut self.auth_methods) {

@@ -166,8 +166,8 @@ impl AclRecord {
         self.auth_method().is_some_and(|own| own.eq_ignore_ascii_case(name))
     }
 
-    /// The record as an agent saves it, or as a server sends it to an agent. Only a login needs auth
-    /// methods and binding rules, and it reads the ensemble. Release 1.2 could not parse them.
+    /// The record as an agent saves it, or as a server sends it to an agent. Only a login needs
+    /// auth methods and binding rules, and it reads the ensemble. Release 1.2 could not parse them.
     pub(super) fn for_copy(&self) -> Option<AclRecord> {
         match self.kind() {
             RecordKind::Policy | RecordKind::Role | RecordKind::Token => {

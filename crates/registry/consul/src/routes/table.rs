@@ -87,7 +87,8 @@ pub(crate) static ROUTES: &[Route] = &[
     get(Prefix("/v1/acl/role/"), Acls(RecordKind::Role, AclAction::Read)),
     put(Prefix("/v1/acl/role/"), Acls(RecordKind::Role, AclAction::Update)),
     delete(Prefix("/v1/acl/role/"), Acls(RecordKind::Role, AclAction::Delete)),
-    // Auth methods, binding rules and logins. As in Consul, either PUT creates or replaces a method.
+    // Auth methods, binding rules and logins. As in Consul, either PUT creates or replaces a
+    // method.
     post(Exact("/v1/acl/login"), Acls(RecordKind::Token, AclAction::Login)),
     post(Exact("/v1/acl/logout"), Acls(RecordKind::Token, AclAction::Logout)),
     get(OptionalSlash("/v1/acl/auth-methods"), Acls(RecordKind::AuthMethod, AclAction::List)),

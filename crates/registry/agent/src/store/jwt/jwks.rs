@@ -1,8 +1,8 @@
 //! Downloads the keys at an auth method's `JWKSURL`, and keeps them.
 //!
-//! A new key works at once, because a JWT that the known keys do not verify causes a download. A key
-//! that the issuer has withdrawn stops working after [`KEYS_AGE_MAX`]. While the URL is down, the
-//! known keys stay valid, as in Consul.
+//! A new key works at once, because a JWT that the known keys do not verify causes a download. A
+//! key that the issuer has withdrawn stops working after [`KEYS_AGE_MAX`]. While the URL is down,
+//! the known keys stay valid, as in Consul.
 //!
 //! Invariant: whatever clients send, the URL gets one request at a time, and one each second.
 
