@@ -157,7 +157,11 @@ class Host:
 
     def consul(self, *words: str, stdin: str = "", token: str = "") -> subprocess.CompletedProcess[str]:
         """Runs a subcommand of `consul` against this host's agent."""
-        environment = {"CONSUL_HTTP_ADDR": f"{self.address}:{HTTP}", "CONSUL_HTTP_TOKEN": token, "CHECKPOINT_DISABLE": "1"}
+        environment = {
+            "CONSUL_HTTP_ADDR": f"{self.address}:{HTTP}",
+            "CONSUL_HTTP_TOKEN": token,
+            "CHECKPOINT_DISABLE": "1",
+        }
         return subprocess.run(
             [CONSUL, *words], input=stdin, env=environment, capture_output=True, text=True, check=False, timeout=60
         )

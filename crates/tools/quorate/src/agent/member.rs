@@ -7,8 +7,8 @@ use crate::config_sources;
 use crate::serve::{StopReason, wait_for_stop};
 use agent::config::AgentConfigSources;
 use agent::{
-    AgentOptions, ExportedBackup, MemberBackups, MemberFailure, MemberReplica, MemberRunner, RunningMember,
-    ServerStatusReader,
+    AgentOptions, ExportedBackup, MemberBackups, MemberFailure, MemberReplica, MemberRunner,
+    RunningMember, ServerStatusReader,
 };
 use base::Zxid;
 use config::ConfigSources;
