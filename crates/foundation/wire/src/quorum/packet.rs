@@ -49,7 +49,7 @@ numbered! {
         /// ([`super::ActiveSessionList`]), so that the leader does not expire those sessions.
         Ping = 5,
         /// From a learner to the leader, when a client has reconnected to that learner: a request
-        /// to validate the session, [`super::Revalidate`]. The leader responds with
+        /// to validate the session, [`super::RevalidateRequest`]. The leader responds with
         /// [`super::RevalidateReply`].
         Revalidate = 6,
         /// From the leader to a learner: the learner may reply to its oldest pending `sync`

@@ -43,8 +43,8 @@ pub(crate) enum Message {
     /// the leader.
     VoteResponse { term: u64, pre: bool, granted: bool },
     /// From the leader to a follower: the entries after `prev_index`, and the commit index. It is
-    /// sent as soon as there are entries and the window of [`crate::Limits`] has room, in parallel
-    /// with the leader's own disk write.
+    /// sent as soon as there are entries and the window of [`crate::ReplicationLimits`] has room,
+    /// in parallel with the leader's own disk write.
     ///
     /// If the follower has an entry of `prev_term` at `prev_index`, the logs match up to there (log
     /// matching, dissertation, section 3.5). The follower then replaces conflicting later entries,
@@ -71,8 +71,8 @@ pub(crate) enum Message {
     /// A hint of (0, 0) with a later term makes a stale leader step down.
     AppendResponse { term: u64, index: u64, hint: Option<(u64, u64)> },
     /// From the leader to all members. `beat` is true for the periodic heartbeat, sent every
-    /// [`crate::Limits::heartbeat`]. It is false for an extra heartbeat that confirms the
-    /// leadership for a linearizable read.
+    /// [`crate::ReplicationLimits::heartbeat`]. It is false for an extra heartbeat that confirms
+    /// the leadership for a linearizable read.
     ///
     /// The follower resets its election timer, commits up to `commit` as far as its log is known to
     /// match, and responds. If `beat` is set, the follower also asks its service for a `Touch`.
