@@ -57,18 +57,19 @@ impl EmbeddedMember {
 
     fn server_json(&self, health: &QuorumHealth, server: &ServerSpec) -> Value {
         let id = server.id();
-        let description = health.description(id);
-        let progress = description.and_then(|description| description.progress);
+        let no_response = ServerDescription::default();
+        let description = health.description(id).unwrap_or(&no_response);
+        let progress = description.progress.unwrap_or_default();
         json!({
             "ID": id.to_string(),
             "Name": name_of(server),
             "Address": self.address_text(server),
             "SerfStatus": self.gossip_status(server),
-            "Version": description.and_then(|it| it.version.as_deref()).unwrap_or_default(),
+            "Version": description.version.as_deref().unwrap_or_default(),
             "Leader": health.is_leader(id),
-            "LastContact": progress.and_then(|it| it.last_contact).map(consul::format_duration),
-            "LastTerm": description.and_then(|it| term_of(&it.report)).unwrap_or(0),
-            "LastIndex": progress.map_or(0, |progress| progress.logged),
+            "LastContact": progress.last_contact.map(consul::format_duration),
+            "LastTerm": term_of(&description.report).unwrap_or(0),
+            "LastIndex": progress.logged,
             "Healthy": health.is_member_healthy(id),
             "Voter": health.membership.is_voter(id),
         })
